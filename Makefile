@@ -1,13 +1,13 @@
-# Two commands matter: `make demo` and `make test`. Both set up what they need in .venv.
+# The main targets are `make demo` and `make test`. Both install their dependencies in .venv.
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
-# Each worker gets tests that follow each other, so few fixtures of modules are built twice.
+# worksteal assigns consecutive tests to each worker, so few module-scoped fixtures are built twice.
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
-# The longer suite has one part for each use, and `core` for everything else.
+# The longer suite has one part for each use case, and `core` for everything else.
 USES := analysis hunt lab live serve testing
 PARTS := core $(USES)
 TESTS.analysis := tests/analysis tests/cli/test_cli_audit.py tests/cli/test_sweep_and_plot.py
@@ -25,7 +25,7 @@ SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
 	@echo
-	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # 1: it has found something
+	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # exit code 1: findings
 
 # Live tests run in real time, so they get a core of their own while lint uses the other core.
 test: $(VENV)/.test
@@ -51,14 +51,14 @@ parts:
 test-real-time: $(VENV)/.test
 	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 $(REAL_TIME)
 
-# The long live tests mostly wait. At the lowest priority, these checks use that idle time.
+# The slow live tests are mostly idle. These checks run alongside them, at the lowest priority.
 low-priority-checks: $(VENV)/.test
 	nice -n 19 $(MAKE) determinism docs coverage
 
 determinism: $(VENV)/.test
 	$(BIN)/python -m tests.determinism
 
-# Long random searches. Each call draws other examples; what it finds becomes a test.
+# Long random searches. Each run generates new examples; turn every failure into a regression test.
 soak: $(VENV)/.test
 	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 $(REAL_TIME:%=--ignore=%)
 	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 $(REAL_TIME)
@@ -70,13 +70,14 @@ lint: $(VENV)/.test
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
 
-# The pictures in docs/pictures, then all pages and a reference of the Python API in build/docs
+# Regenerate the pictures and the command reference, then build the site in build/docs.
 docs: $(VENV)/.test
 	$(BIN)/python -m tools.pictures
+	$(BIN)/python -m tools.command_reference
 	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs . build/docs
 	cp build/docs/README.html build/docs/index.html
 
-# Raft by its own tests alone: branches taken (setup.cfg says how many must be), and changes noticed.
+# Branch coverage (setup.cfg sets the minimum) and mutation testing of Raft, with its own tests only.
 coverage: $(VENV)/.test
 	$(BIN)/coverage run -m pytest tests/swarm/raft -m "not slow" -p no:cacheprovider
 	$(BIN)/coverage report
@@ -86,7 +87,7 @@ mutation: $(VENV)/.test
 	nice -n 15 $(BIN)/mutmut run --max-children 1
 	$(BIN)/python -m tools.benchmarks.mutation
 
-# Any bytes for the scenario loader, docker command lines and the control API: make fuzz SECONDS=600
+# Fuzz the scenario loader, docker command lines and the control API: make fuzz SECONDS=600
 SECONDS ?= 60
 fuzz: $(VENV)/.test
 	$(PIP) install --editable '.[fuzz]'
@@ -105,11 +106,11 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.servers
 	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
 
-# notebooks/NAME.ipynb, with outputs, from notebooks/NAME.py
+# Generate notebooks/NAME.ipynb, including its outputs, from notebooks/NAME.py.
 notebooks: $(VENV)/.test
 	$(BIN)/python -m tools.notebooks
 
-# dist/ gets a wheel and an sdist. The wheel must run where nothing else of this folder is.
+# Build a wheel and an sdist in dist/, and check that the wheel works without the source tree.
 release: $(VENV)/.demo
 	rm -rf dist build/release
 	$(BIN)/python -m hatchling build
@@ -131,7 +132,7 @@ $(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
 	$(PIP) install --no-deps --no-build-isolation --editable .
 	touch $@ $(VENV)/.demo
 
-# Locks hold versions and hashes, valid on 3.11 to 3.14, and name no index.
+# The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
 	--no-annotate --no-header --no-emit-index-url --quiet pyproject.toml
 lock: $(VENV)/bin/python

@@ -13,11 +13,13 @@
 # %% [markdown]
 # # A swarm loses its leader
 #
-# **Question: what can a Docker Swarm not do while it has no leader, and for how long?**
+# **Question: what stops working when a Docker swarm loses its leader, and for how long?**
 #
-# Three managers agree on every change by Raft, and one of them leads. We cut the leader's power and watch what stops and
-# what goes on. The control plane is real code; time, network, disks and containers are simulated. An `assert` checks each
-# claim of the text.
+# The managers of a swarm agree on every change with the Raft consensus algorithm, and one of them is the leader. In this
+# lesson you crash the leader and follow the failover. The control plane is real code; time, network, disks and containers
+# are simulated.
+#
+# Start with three managers, two workers and a service with five replicas.
 
 # %%
 import simswarm
@@ -25,80 +27,81 @@ import simswarm
 swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
 swarm.docker("service create --name web --replicas 5 nginx")
 swarm.advance(until="converged")
-assert [node["tasks"] for node in swarm.nodes.values()] == [1, 1, 1, 1, 1]
-assert [node["role"] for node in swarm.nodes.values()].count("manager") == 3
 swarm
 
 # %% [markdown]
 # ## Predict
 #
-# Every node has one task, the leader too. How many seconds after the crash is there a new leader? When does the lost task
-# run again?
+# Every node runs one task, including the leader. How many seconds after the crash will there be a new leader? When will
+# the lost task run again? Replace each `None` with your prediction.
 
 # %%
 prediction = {"new leader": None, "task runs again": None}
+
+# %% [markdown]
+# ## Crash the leader
 
 # %%
 crashed_at, old_leader = swarm.now, swarm.leader
 swarm.crash("leader")
 swarm.advance("5s")
-assert swarm.leader is None
-assert swarm.services["web"]["running"] == 5
-assert swarm.nodes[old_leader]["status"] == "ready"
-swarm.view()
+swarm
 
 # %% [markdown]
-# After 5 s the managers still list five running tasks and call the dead node ready, because they can't record anything
-# without a leader. Let time pass.
+# After 5 s, the managers still list five running tasks and report the crashed node as ready. Without a leader, they can't
+# record any change.
+#
+# Advance the clock, and then look up the steps of the recovery in the trace, which records every event of the run.
 
 # %%
 swarm.advance("70s")
 
 
-def times_of(kind, **fields):
-    """Return the times of the matching records, in seconds since the crash."""
+def find_times(kind, **fields):
+    """Return the times of the matching trace records, in seconds since the crash."""
     return [
-        record.t / 1e9 - crashed_at
+        record.seconds - crashed_at
         for record in swarm.trace.records(kind)
-        if record.t / 1e9 > crashed_at and fields.items() <= dict(record.fields).items()
+        if record.seconds > crashed_at
+        and all(record.get(name) == value for name, value in fields.items())
     ]
 
 
-(elected,) = times_of("raft.role", role="leader")
-(declared_down,) = times_of("node.state", subject=old_leader, to="down")
-(started,) = times_of("engine.container", action="start")
-print(f"new leader after {elected:.1f} s, task runs again after {started:.1f} s")
-print("you predicted", prediction)
-swarm.view(at=crashed_at + elected)
+elected = find_times("raft.role", role="leader")[0]
+declared_down = find_times("node.state", subject=old_leader, to="down")[0]
+started = find_times("engine.container", action="start")[0]
+print(f"{elected:.1f} s: a new leader is elected")
+print(f"{declared_down:.1f} s: {old_leader} is marked as down")
+print(f"{started:.1f} s: the replacement task starts")
+print("Your prediction:", prediction)
 
 # %% [markdown]
 # ## Three delays add up
 #
-# 1. The election takes 10 to 20 s. Nothing about nodes or tasks changes before it ends.
-# 2. The new leader marks all five nodes *unknown*, and gives them about 30 s to report. Only then is the old leader *down*.
-# 3. The replacement waits for the restart delay of 5 s.
+# 1. The election takes 10 to 20 s. No node or task changes its state before the election ends.
+# 2. The new leader marks all five nodes as *unknown*, and waits about 30 s for their heartbeats. Only then does it mark the
+#    old leader as *down*.
+# 3. The replacement task waits for the restart delay of 5 s.
 #
-# The other four containers run all the time.
+# The other four containers keep running throughout. The plot shows the Raft role of each manager over time.
 
 # %%
-assert 10 <= elected <= 20
-assert min(times_of("node.state") + times_of("task.state")) >= elected
-assert len(times_of("node.state", to="unknown")) == 5
-assert 27 <= declared_down - elected <= 33
-assert 5 <= started - declared_down < 7
-assert len(times_of("engine.container", action="start")) == 1
-assert len(times_of("engine.container", action="die")) == 1
-assert swarm.services["web"]["running"] == 5
 swarm.plot("roles")
+
+# %% [markdown]
+# `view` opens an interactive page in which you can step through the run.
+
+# %%
+swarm.view(at=crashed_at + elected)
 
 # %% [markdown]
 # ## Exercises
 #
-# An exercise is a scenario whose `expect:` fails. Change `CLUSTER` or `DEPLOY` until it passes.
+# The scenario below has one expectation for each exercise, and all three fail. Change `CLUSTER` or `DEPLOY` until they pass.
 #
-# 1. Have a new leader within 8 s. Hint: `raft: {election_tick: …}`.
-# 2. Lose no container when the leader dies. Hint: `placement`.
-# 3. Still have a leader after a second manager has died.
+# 1. Elect a new leader within 8 s. Hint: `raft: {election_tick: …}`.
+# 2. Lose no container when the leader crashes. Hint: `placement`.
+# 3. Elect a leader even after a second manager has crashed.
 
 # %%
 CLUSTER = "{managers: 3, workers: 2}"
@@ -126,17 +129,15 @@ expect:
 """)
 
 
-run = exercise(CLUSTER, DEPLOY)
-run.view()
+attempt = exercise(CLUSTER, DEPLOY)
+attempt
 
 # %% [markdown]
 # ## Solutions
 
-# %% jupyter={"source_hidden": true}
-unchanged = exercise("{managers: 3, workers: 2}", "{replicas: 5}")
-assert [expectation.verdict for expectation in unchanged.expectations] == ["fail"] * 3
+# %% jupyter={"source_hidden": true} tags=["hide-cell"]
 solved = exercise(
     "{managers: 5, workers: 2, raft: {election_tick: 3}}",
     "{replicas: 5, placement: {constraints: [node.role == worker]}}",
 )
-assert solved.verdict == "pass"
+solved

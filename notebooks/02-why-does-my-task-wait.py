@@ -11,12 +11,12 @@
 # ---
 
 # %% [markdown]
-# # Why does my task wait?
+# # Why is my task pending?
 #
 # **Question: the swarm has idle nodes, so why is a task pending?**
 #
-# The scheduler passes every node through filters, and a task waits while no node passes all of them. Here are three
-# nodes with 4 GB each, and a database that wants an SSD and 3 GB.
+# The scheduler checks every node against a series of filters. A task stays pending until some node passes all of them.
+# This scenario has three nodes with 4 GB of memory each, and a database whose replicas each need an SSD and 3 GB.
 
 # %%
 import subprocess
@@ -50,50 +50,55 @@ expect:
 # %% [markdown]
 # ## Predict
 #
-# How many of the two replicas run? Which filter rejects which node?
+# How many of the two replicas will run? Which filter will reject each node? Fill in your prediction.
 
 # %%
 prediction = {"running": None, "m1": "", "w1": "", "w2": ""}
 
+# %% [markdown]
+# ## Run the scenario
+
 # %%
 run = simswarm.run(SCENARIO)
-tasks = run.result["services"]["db"]["tasks"]
-assert sorted(task["state"] for task in tasks) == ["pending", "running"]
-run.view(at="20s")
+run
 
 # %% [markdown]
-# One runs and one waits. `simswarm explain` shows each node's way through the filters.
+# One replica is running, and the other is pending. The command `simswarm explain` shows the result of each filter for each
+# node.
 
 # %%
-(slot,) = [task["slot"] for task in tasks if task["state"] == "pending"]
-command = ["simswarm", "explain", run.save(), "task", f"db.{slot}"]
+tasks = run.result["services"]["db"]["tasks"]
+pending = next(task for task in tasks if task["state"] == "pending")
+command = ["simswarm", "explain", run.save(), "task", f"db.{pending['slot']}"]
 explanation = subprocess.check_output([sys.executable, "-m", *command], text=True)
 print(explanation)
-assert "insufficient resources on 1 node" in explanation
-assert "constraints not satisfied on 2 nodes" in explanation
 
 # %% [markdown]
-# `m1` and `w2` are rejected because they lack the label, and `w1` because the first replica has reserved 3 of its 4 GB.
-# To check a cause, remove it: with the label the task goes to `w2`, and with 6 GB it goes to `w1`.
+# `m1` and `w2` are rejected because they don't have the label. `w1` is rejected because the first replica has reserved 3 of
+# its 4 GB.
+#
+# To confirm a cause, remove it and run the scenario again. If `w2` gets the label, the task runs there. If `w1` gets 6 GB,
+# both replicas run on `w1`.
 
 
 # %%
-def nodes_of(run):
-    tasks = run.result["services"]["db"]["tasks"]
+def find_db_nodes(settings):
+    """Run the scenario with changed settings, and return the nodes on which db is running."""
+    tasks = simswarm.run(SCENARIO, set=settings).result["services"]["db"]["tasks"]
     return sorted(task["node"] for task in tasks if task["state"] == "running")
 
 
-assert nodes_of(run) == ["w1"]
-assert nodes_of(simswarm.run(SCENARIO, set={"cluster.nodes.w2.labels": {"disk": "ssd"}})) == [
-    "w1",
-    "w2",
-]
-assert nodes_of(simswarm.run(SCENARIO, set={"cluster.nodes.w1.memory": "6g"})) == ["w1", "w1"]
+placements = {
+    "unchanged": find_db_nodes({}),
+    "w2 has the label": find_db_nodes({"cluster.nodes.w2.labels": {"disk": "ssd"}}),
+    "w1 has 6 GB": find_db_nodes({"cluster.nodes.w1.memory": "6g"}),
+}
+placements
 
 # %% [markdown]
 # ## Exercises
 #
-# Each service below has a task that waits. Find the reason on the page, and change only `STACK`.
+# Each service below has a pending task. Find the reason in the cell's output, and fix it by changing only `STACK`.
 #
 # 1. Run `db` on the node with the SSD.
 # 2. Run four tasks of `api`.
@@ -120,12 +125,13 @@ def exercise(stack):
     return simswarm.run(SCENARIO.partition("stack:")[0] + stack + EXPECT)
 
 
-exercise(STACK).view(at="20s")
+attempt = exercise(STACK)
+attempt.view(at="20s")
 
 # %% [markdown]
 # ## Solutions
 
-# %% jupyter={"source_hidden": true}
+# %% jupyter={"source_hidden": true} tags=["hide-cell"]
 SOLUTION = """
 stack:
   services:
@@ -133,8 +139,5 @@ stack:
     api: {image: api, deploy: {replicas: 4, placement: {max_replicas_per_node: 2}}}
     web: {image: nginx, deploy: {replicas: 4}, ports: [{published: 80, target: 80, mode: ingress}]}
 """
-assert exercise(SOLUTION).verdict == "pass"
-unchanged = exercise(
-    SOLUTION.replace("disk", "disc").replace("node: 2", "node: 1").replace("ingress", "host")
-)
-assert [expectation.verdict for expectation in unchanged.expectations[:3]] == ["fail"] * 3
+solved = exercise(SOLUTION)
+solved

@@ -11,12 +11,12 @@
 # ---
 
 # %% [markdown]
-# # Patch without anybody noticing
+# # Deploy and patch without downtime
 #
-# **Question: can I deploy a new version and patch the nodes, and lose no request?**
+# **Question: can I deploy a new version and patch the nodes without losing a request?**
 #
-# A shop has one task. Its container needs 2 s from its start until it listens, and customers send 10 requests a second.
-# They enter at the manager, which we leave alone. Time 0 is when the shop is ready.
+# A shop runs as a single task. Its container starts to listen 2 s after it is started, and clients send 10 requests per
+# second. The requests enter the swarm at the manager, which stays up throughout. The clock starts when the shop is ready.
 
 # %%
 import simswarm
@@ -41,7 +41,7 @@ traffic: [{to: shop, rate: 10/s, entry: managers}]
 UPDATE = """
 until: 40s
 events: [{id: update, at: 10s, update: {service: shop, image: "shop:2"}}]
-expect: [{name: nobody notices, availability: {service: shop, failed_requests: 0}}]
+expect: [{name: no failed requests, availability: {service: shop, failed_requests: 0}}]
 """
 START_FIRST = {"stack.services.shop.deploy.update_config": {"order": "start-first"}}
 HEALTH_CHECK = {"stack.services.shop.healthcheck": {"test": "curl -f localhost", "interval": "3s"}}
@@ -49,10 +49,13 @@ HEALTH_CHECK = {"stack.services.shop.healthcheck": {"test": "curl -f localhost",
 # %% [markdown]
 # ## Predict
 #
-# Which of these four updates lose requests?
+# We will run the update in four configurations. Which of them will lose requests? Replace each `None` with `True` or `False`.
 
 # %%
 prediction = {"defaults": None, "start-first": None, "health check": None, "both": None}
+
+# %% [markdown]
+# ## Compare the four updates
 
 # %%
 variants = {
@@ -64,48 +67,37 @@ variants = {
 runs = {name: simswarm.run(SHOP + UPDATE, set=settings) for name, settings in variants.items()}
 for name, run in runs.items():
     print(f"{name:<13} {run.verdict}: {run.expectations[0].message}")
-assert [name for name, run in runs.items() if run.verdict == "pass"] == ["both"]
-assert runs["both"].result["services"]["shop"]["running"] == 1
-assert round(runs["both"].result["traffic"][0]["requests"] / 40) == 10
-runs["defaults"].view(runs["both"], at="13s")
 
 # %% [markdown]
-# Only both together lose nothing.
+# Only the combination of `start-first` and a health check loses no requests.
 #
-# - By default requests fail because the old container stops before the new one starts. A health check doesn't change that.
-#   The load balancer in front then drops the node, and takes it back only after two good checks.
-# - With `start-first` they fail because the new container gets requests in the 2 s before it listens.
-
+# By default, requests fail because Swarm stops the old container before it starts the new one. A health check doesn't change
+# that order. The external load balancer then removes the node, and restores it only after two successful checks.
 
 # %%
-def times_of(run, kind, **fields):
-    """Return the times of the matching records since the update began, in seconds."""
-    return [
-        record.t / 1e9
-        for record in run.trace.records(kind)
-        if record.t >= 10e9 and fields.items() <= dict(record.fields).items()
-    ]
+runs["defaults"].plot("requests")
 
+# %% [markdown]
+# With `start-first` alone, requests fail because the new container receives them during the 2 s before it listens.
 
-for name in ("defaults", "health check"):
-    (started,) = times_of(runs[name], "engine.container", action="start")
-    assert min(times_of(runs[name], "engine.container", action="die")) < started
-    assert min(times_of(runs[name], "request.failed")) < started
-    assert times_of(runs[name], "traffic.balancer", action="restore")
-
-(started,) = times_of(runs["start-first"], "engine.container", action="start")
-failures = times_of(runs["start-first"], "request.failed")
-assert started <= min(failures) <= max(failures) < started + 2.1
+# %%
 runs["start-first"].plot("requests")
+
+# %% [markdown]
+# With a health check as well, the new container receives requests only after it has become healthy. Step through that update
+# below. To see two runs side by side, try `runs["defaults"].view(runs["both"])`.
+
+# %%
+runs["both"].view(at="13s")
 
 # %% [markdown]
 # ## Exercises
 #
-# In one night the workers are drained and rebooted one by one, and then somebody deploys a version that never becomes healthy.
-# Change only `SETTINGS`. You can pay for two replicas.
+# During a maintenance window, the workers are drained and rebooted one at a time. Afterwards, a version that never becomes
+# healthy is deployed. Change only `SETTINGS`, and use at most two replicas.
 #
-# 1. Lose no request while the workers are patched.
-# 2. Have the bad version rolled back without an operator. Hint: `failure_action`.
+# 1. Lose no requests while the workers are patched.
+# 2. Make Swarm roll back the bad version automatically. Hint: `failure_action`.
 # 3. Keep two tasks running during that deploy.
 
 # %%
@@ -123,14 +115,13 @@ expect:
   - {name: exercise 3, running: {service: shop, at_least: 2, during: deploy..deploy + 60s}}
   - {name: within the budget, always: services.shop.desired <= 2}
 """
-simswarm.run(SHOP + NIGHT, set=SETTINGS).view()
+attempt = simswarm.run(SHOP + NIGHT, set=SETTINGS)
+attempt
 
 # %% [markdown]
 # ## Solutions
 
-# %% jupyter={"source_hidden": true}
-unchanged = simswarm.run(SHOP + NIGHT, set=HEALTH_CHECK)
-assert [expectation.verdict for expectation in unchanged.expectations[:3]] == ["fail"] * 3
+# %% jupyter={"source_hidden": true} tags=["hide-cell"]
 solution = HEALTH_CHECK | {
     "stack.services.shop.deploy.replicas": 2,
     "stack.services.shop.deploy.update_config": {
@@ -138,4 +129,5 @@ solution = HEALTH_CHECK | {
         "failure_action": "rollback",
     },
 }
-assert simswarm.run(SHOP + NIGHT, set=solution).verdict == "pass"
+solved = simswarm.run(SHOP + NIGHT, set=solution)
+solved

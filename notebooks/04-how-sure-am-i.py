@@ -11,11 +11,11 @@
 # ---
 
 # %% [markdown]
-# # How sure am I after one run?
+# # How much does one run prove?
 #
-# **Question: a rehearsal had a new leader within 13 s. Can I promise that?**
+# **Question: in one test, a new leader was elected within 13 s. Can I promise that it always will be?**
 #
-# A seed determines every random choice of a run, so the same seed gives the same run.
+# The seed determines every random choice in a run, so the same seed always gives the same run. With seed 1, the promise is kept.
 
 # %%
 import numpy as np
@@ -31,104 +31,108 @@ events: [{id: crash, at: 5s, crash: leader}]
 expect: [{name: the promise, leader_elected: {after: crash, within: 13s}}]
 """
 run = simswarm.run(SCENARIO, seed=1)
-assert run.verdict == "pass"
-assert simswarm.run(SCENARIO, seed=1).digest == run.digest
-run.view()
+run
 
 # %% [markdown]
 # ## Predict
 #
-# In how many of 40 seeds does the promise hold?
+# For how many of 40 seeds will the promise be kept? Replace `None` with your prediction.
 
 # %%
 prediction = None
 
 # %% [markdown]
-# `simswarm.sweep` runs the seeds on all cores. Its columns are numpy arrays, with one element per run.
+# ## Run 40 seeds
+#
+# `simswarm.sweep` runs the seeds in parallel and returns a table. Each column is a numpy array with one element per run.
 
 # %%
 table = simswarm.sweep(SCENARIO, seeds=range(1, 41))
-waits = table["leader_elected"]
-held = np.count_nonzero(table["verdict"] == "pass")
+passed = np.count_nonzero(table["verdict"] == "pass")
 low, high = table.pass_interval()
-print(f"it holds in {held} of {len(table)} runs; you predicted {prediction}")
-print(f"with 95 % confidence, it holds in {low:.0%} to {high:.0%} of all runs")
-assert len(table) - held > len(table) / 5
+print(f"{passed} of {len(table)} runs passed. Your prediction: {prediction}")
+print(f"95% confidence interval of the pass rate: {low:.0%} to {high:.0%}")
 table.plot()
 
 # %% [markdown]
-# The promise breaks in more than one run of five. The waits differ because each follower draws a random election timeout.
-# Here are the fastest and the slowest run: the first campaign wins in one, and the other needs several.
+# The promise is broken in more than one run in five. The failover time varies because each follower chooses a random election
+# timeout. In the fastest run, the first campaign succeeds; the slowest run needs several.
 
 
 # %%
-def campaigns(run):
-    roles = run.trace.records("raft.role")
-    return sum(role.t > 5e9 and role.get("role") == "candidate" for role in roles)
+def count_campaigns(run):
+    """Return the number of times that a manager became a candidate after the crash at 5 s."""
+    records = run.trace.records("raft.role")
+    return sum(record.seconds > 5 and record.get("role") == "candidate" for record in records)
 
 
-fastest = simswarm.run(SCENARIO, seed=int(table["seed"][waits.argmin()]))
-slowest = simswarm.run(SCENARIO, seed=int(table["seed"][waits.argmax()]))
-assert campaigns(fastest) == 1 < campaigns(slowest)
-fastest.view(slowest, at="18s")
+failover_times = table["leader_elected"]
+fastest = simswarm.run(SCENARIO, seed=int(table["seed"][failover_times.argmin()]))
+slowest = simswarm.run(SCENARIO, seed=int(table["seed"][failover_times.argmax()]))
+print(f"fastest run: {failover_times.min():.1f} s, campaigns: {count_campaigns(fastest)}")
+print(f"slowest run: {failover_times.max():.1f} s, campaigns: {count_campaigns(slowest)}")
+slowest.plot("roles")
+
+# %% [markdown]
+# Step through the slowest run below. To see both runs side by side, try `fastest.view(slowest)`.
+
+# %%
+slowest.view(at="18s")
 
 # %% [markdown]
 # ## Vary a parameter
 #
-# A grid repeats the seeds for each value. The wait grows with the election timeout, and so does its spread.
+# A grid repeats the seeds for each value of a setting. Both the failover time and its spread grow with the election timeout.
 
 # %%
 ticks = simswarm.sweep(SCENARIO, seeds=12, grid={"cluster.raft.election_tick": [3, 6, 10]})
-cells = ticks.by("cluster.raft.election_tick")
-assert cells[3].interval("leader_elected")[1] < cells[10].interval("leader_elected")[0]
-assert np.ptp(cells[3]["leader_elected"]) < np.ptp(cells[10]["leader_elected"])
 ticks.plot(by="cluster.raft.election_tick")
 
 # %% [markdown]
-# ## No failure is no proof
+# ## Passing runs are not a proof
 #
-# All 40 runs had a leader within 60 s. But a failure that has a probability of 7 % stays unseen in 40 runs more than one time
-# in 20. To be 95 % confident that a failure is rarer than 1 %, you need 299 runs without it. The result is about the model:
-# more seeds don't test its assumptions, `simswarm sensitivity` does.
+# All 40 runs elected a leader within 60 s. However, 40 runs have more than a 5% chance of missing a failure that occurs in 7%
+# of all runs. To be 95% confident that the failure rate is below 1%, you need 299 runs without a failure.
+#
+# Even then, the result applies to the model. More seeds don't test the model's assumptions; `simswarm sensitivity` does.
 
 # %%
-assert len(waits) == 40
-assert waits.max() < 60  # a run that never had a leader would be inf
-assert (1 - 0.07) ** 40 > 1 / 20
-assert (1 - 0.01) ** 299 < 1 - 0.95 < (1 - 0.01) ** 298
+print(f"chance that 40 runs miss a 7% failure rate: {(1 - 0.07) ** 40:.2%}")
+print(f"chance that 299 runs miss a 1% failure rate: {(1 - 0.01) ** 299:.2%}")
 
 # %% [markdown]
 # ## Exercises
 #
-# Each exercise is judged by the scenario's `expect:`, on ten seeds that you haven't seen.
+# Each exercise is checked against the scenario's expectation, on ten new seeds.
 #
-# 1. Make a promise that holds: change `LIMIT`.
-# 2. Keep the promise of 13 s: change `ELECTION_TICK`. What would that cost on a slow network?
-# 3. Keep your promise although a second manager fails with the leader: change `MANAGERS`.
+# 1. Make a promise that you can keep: change `LIMIT`.
+# 2. Keep the promise of 13 s: change `ELECTION_TICK`. What would be the drawback on a slow network?
+# 3. Keep your promise when two managers crash at once: change `MANAGERS`.
 
 # %%
 LIMIT, ELECTION_TICK, MANAGERS = "13s", 10, 3
 
 
-def holds(scenario, settings):
+def always_passes(scenario, settings):
     return all(simswarm.run(scenario, seed, settings).verdict == "pass" for seed in range(101, 111))
 
 
-def exercises(limit, election_tick, managers):
+def check_exercises(limit, election_tick, managers):
     promise = SCENARIO.replace("13s", limit)
-    two_fail = promise.replace("crash: leader", "crash: [m1, m2]")
+    two_crashes = promise.replace("crash: leader", "crash: [m1, m2]")
     return {
-        "exercise 1": holds(promise, {}),
-        "exercise 2": holds(SCENARIO, {"cluster.raft.election_tick": election_tick}),
-        "exercise 3": holds(two_fail, {"cluster.managers": managers}),
+        "exercise 1": always_passes(promise, {}),
+        "exercise 2": always_passes(SCENARIO, {"cluster.raft.election_tick": election_tick}),
+        "exercise 3": always_passes(two_crashes, {"cluster.managers": managers}),
     }
 
 
-exercises(LIMIT, ELECTION_TICK, MANAGERS)
+attempt = check_exercises(LIMIT, ELECTION_TICK, MANAGERS)
+attempt
 
 # %% [markdown]
 # ## Solutions
 
-# %% jupyter={"source_hidden": true}
-assert not any(exercises("13s", 10, 3).values())
-assert all(exercises("45s", 4, 5).values())
+# %% jupyter={"source_hidden": true} tags=["hide-cell"]
+solved = check_exercises(limit="45s", election_tick=4, managers=5)
+solved

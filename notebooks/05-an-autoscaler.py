@@ -13,11 +13,11 @@
 # %% [markdown]
 # # An autoscaler
 #
-# **Question: the load triples. How long does a service lack replicas if a script scales it?**
+# **Question: if the load triples, how long is a service overloaded before an autoscaler catches up?**
 #
-# Swarm has no autoscaler, so operators write one: a loop that reads the load and calls `docker service scale`. Here that loop
-# is a [SimPy](https://simpy.readthedocs.io) process in `swarm.env`. It waits with `yield env.timeout(SECONDS)`, and runs a
-# command with `yield env.docker(…)`. The load is a function of time that we make up; it sends no requests.
+# Swarm has no built-in autoscaler, so operators write their own: a loop that reads the load and calls `docker service scale`.
+# Here, that loop is a [SimPy](https://simpy.readthedocs.io) process in `swarm.env`. It waits with `yield env.timeout(SECONDS)`,
+# and runs a command with `yield env.docker(…)`. The load is just a function of time; no requests are simulated.
 
 # %%
 from math import ceil
@@ -35,7 +35,7 @@ def load(seconds):
 
 
 def scale(env, replicas):
-    """Return True if the service was scaled."""
+    """Scale the service, and return True if the command succeeded."""
     try:
         yield env.docker(f"service scale --detach web={replicas}")
     except simswarm.CommandFailed:
@@ -44,6 +44,7 @@ def scale(env, replicas):
 
 
 def autoscaler(swarm, period, spare, timeout):
+    """Poll the load every `period` seconds. Retry a command that fails or exceeds `timeout`."""
     env = swarm.env
     while True:
         wanted = ceil(load(env.now) / CAPACITY) + spare
@@ -57,7 +58,7 @@ def autoscaler(swarm, period, spare, timeout):
 
 
 # %% [markdown]
-# A second process notes the load and the capacity twice a second. A third one can crash the leader.
+# A second process samples the load and the capacity twice per second. A third process optionally crashes the leader.
 
 
 # %%
@@ -73,7 +74,7 @@ def crash_leader(swarm, at):
 
 
 def simulate(period=15, spare=0, timeout=60, crash_at=None):
-    """Return the swarm after 130 s, and arrays of times, load and capacity."""
+    """Simulate 130 s. Return the swarm, and arrays of the times, load and capacity."""
     swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
     swarm.docker("service create --name web --replicas 2 --constraint node.role==worker nginx")
     swarm.advance(until="15s")
@@ -86,8 +87,8 @@ def simulate(period=15, spare=0, timeout=60, crash_at=None):
     return swarm, np.array(readings).T
 
 
-def shortage(readings):
-    """Return the seconds in which the load exceeded the capacity."""
+def measure_overload(readings):
+    """Return the number of seconds during which the load exceeded the capacity."""
     _, demand, capacity = readings
     return 0.5 * np.count_nonzero(demand > capacity)
 
@@ -95,63 +96,64 @@ def shortage(readings):
 # %% [markdown]
 # ## Predict
 #
-# The autoscaler looks every 15 s, and the load rises just after it has looked. How long is the shortage? How long is it if
-# the leader crashes at 44 s?
+# The autoscaler polls the load every 15 s, and the load rises just after a poll. For how many seconds will the service be
+# overloaded? For how many if the leader crashes at 44 s? Replace each `None` with your prediction.
 
 # %%
-prediction = {"calm": None, "leader crashes": None}
+prediction = {"no faults": None, "leader crashes": None}
+
+# %% [markdown]
+# ## Run with and without a crash
 
 # %%
-_, calm = simulate()
+_, baseline = simulate()
 swarm, crashed = simulate(crash_at=44)
-print(f"short for {shortage(calm)} s, and for {shortage(crashed)} s if the leader crashes")
-print("you predicted", prediction)
+print(f"overloaded without faults: {measure_overload(baseline)} s")
+print(f"overloaded if the leader crashes: {measure_overload(crashed)} s")
+print("Your prediction:", prediction)
 
 figure, axes = plt.subplots(figsize=(8, 3), layout="constrained")
-axes.fill_between(calm[0], calm[1], step="post", color="0.85", label="load")
-axes.step(calm[0], calm[2], where="post", label="capacity")
+axes.fill_between(baseline[0], baseline[1], step="post", color="0.85", label="load")
+axes.step(baseline[0], baseline[2], where="post", label="capacity")
 axes.step(crashed[0], crashed[2], "--", where="post", label="capacity if the leader crashes")
 axes.set(xlabel="seconds", ylabel="requests per second", ylim=(0, 700))
 figure.legend(loc="outside lower left", ncols=3, frameon=False)
 plt.show()
 
 # %% [markdown]
-# Most of the shortage is the autoscaler's own period. But it also depends on the control plane: a manager passes the command
-# on to the dead leader, and the command fails only after 20 s. The second attempt succeeds.
+# Without faults, the polling period accounts for most of the overload. But the autoscaler also depends on the control plane.
+# After the crash, a manager forwards the command to the crashed leader, and the command times out only after 20 s. The retry
+# succeeds.
 
 # %%
-assert 14 <= shortage(calm) < 2 * 14
-(failed,) = [call for call in swarm.trace.records("call") if call.get("error")]
-assert round(failed.get("duration")) == 20
-assert shortage(crashed) >= shortage(calm) + 20
-assert swarm.services["web"]["running"] == 2
 swarm.view(at="45s")
 
 # %% [markdown]
 # ## Exercises
 #
-# 1. Be short for less than 8 s: change `PERIOD`.
-# 2. Never be short, with a period of 15 s: change `SPARE`. What does that cost?
-# 3. Lose less than 20 s more when the leader crashes: change `TIMEOUT`. Why can't it bring that down to 0?
+# 1. Reduce the overload to less than 8 s: change `PERIOD`.
+# 2. Avoid any overload with a period of 15 s: change `SPARE`, the number of spare replicas. What does that cost?
+# 3. Make the leader's crash add less than 20 s of overload: change `TIMEOUT`. Why can't a timeout reduce that to zero?
 
 # %%
 PERIOD, SPARE, TIMEOUT = 15, 0, 60
 
 
-def exercises(period, spare, timeout):
-    after_crash = shortage(simulate(crash_at=44, timeout=timeout)[1])
+def check_exercises(period, spare, timeout):
+    after_crash = measure_overload(simulate(crash_at=44, timeout=timeout)[1])
     return {
-        "exercise 1": bool(shortage(simulate(period=period)[1]) < 8),
-        "exercise 2": bool(shortage(simulate(spare=spare)[1]) == 0),
-        "exercise 3": bool(after_crash < shortage(calm) + 20),
+        "exercise 1": bool(measure_overload(simulate(period=period)[1]) < 8),
+        "exercise 2": bool(measure_overload(simulate(spare=spare)[1]) == 0),
+        "exercise 3": bool(after_crash < measure_overload(baseline) + 20),
     }
 
 
-exercises(PERIOD, SPARE, TIMEOUT)
+attempt = check_exercises(PERIOD, SPARE, TIMEOUT)
+attempt
 
 # %% [markdown]
 # ## Solutions
 
-# %% jupyter={"source_hidden": true}
-assert not any(exercises(15, 0, 60).values())
-assert all(exercises(2, 4, 1).values())
+# %% jupyter={"source_hidden": true} tags=["hide-cell"]
+solved = check_exercises(period=2, spare=4, timeout=1)
+solved

@@ -1,14 +1,15 @@
-"""simswarm: a deterministic simulator of Docker Swarm mode on its real control-plane logic.
+"""A deterministic Docker Swarm mode simulator with a working reimplementation of its control plane.
 
     import simswarm
 
     report = simswarm.audit("stack.yml")
-    run = simswarm.run("scenarios/teaching/01-leader-crash.yaml", seed=7)
+    run = simswarm.run("leader-crash", seed=7)
     table = simswarm.sweep("leader-crash", seeds=20, grid={"cluster.managers": [3, 5]})
     swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
 
-Names are loaded when they are used, so that importing the package is quick. `simswarm.raft`,
-`simswarm.gossip` and `simswarm.store` are usable alone. ARCHITECTURE.md has the map of packages.
+Public names are imported lazily, so that importing the package is fast. The exported exceptions
+derive from `SimswarmError`. `simswarm.raft`, `simswarm.gossip` and `simswarm.store` can be used
+without the simulator. ARCHITECTURE.md describes the packages.
 """
 
 # Import nothing here: under `python -m simswarm`, the current directory is still on the path.
@@ -20,18 +21,41 @@ if TYPE_CHECKING:
     from simswarm.analysis.sweep.api import sweep
     from simswarm.analysis.sweep.table import Table
     from simswarm.api import run
-    from simswarm.runner.cluster import Cluster, CommandFailed
+    from simswarm.docker.flags import UsageError
+    from simswarm.files.problems import ScenarioErrors
+    from simswarm.runner.bootstrap import FormationFailed
+    from simswarm.runner.cluster import Cluster, CommandFailed, NotConverged
+    from simswarm.runner.results.bundle import BundleError
     from simswarm.runner.results.run import Run
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.model import Scenario
+    from simswarm.swarm.base.errors import (
+        FailedPrecondition,
+        InvalidSpec,
+        NotFound,
+        ScenarioError,
+        SimswarmError,
+        Unsupported,
+    )
 
 __version__ = "0.1.0"
 __all__ = [
+    "BundleError",
     "Cluster",
     "CommandFailed",
+    "FailedPrecondition",
+    "FormationFailed",
+    "InvalidSpec",
+    "NotConverged",
+    "NotFound",
     "Run",
     "Scenario",
+    "ScenarioError",
+    "ScenarioErrors",
+    "SimswarmError",
     "Table",
+    "Unsupported",
+    "UsageError",
     "__version__",
     "audit",
     "load_scenario",
@@ -40,12 +64,23 @@ __all__ = [
 ]
 
 _PACKAGES = ("gossip", "lab", "raft", "store", "testing")
-_HOMES = {
+_LAZY_MODULES = {
+    "BundleError": "simswarm.runner.results.bundle",
     "Cluster": "simswarm.runner.cluster",
     "CommandFailed": "simswarm.runner.cluster",
+    "FailedPrecondition": "simswarm.swarm.base.errors",
+    "FormationFailed": "simswarm.runner.bootstrap",
+    "InvalidSpec": "simswarm.swarm.base.errors",
+    "NotConverged": "simswarm.runner.cluster",
+    "NotFound": "simswarm.swarm.base.errors",
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",
+    "ScenarioError": "simswarm.swarm.base.errors",
+    "ScenarioErrors": "simswarm.files.problems",
+    "SimswarmError": "simswarm.swarm.base.errors",
     "Table": "simswarm.analysis.sweep.table",
+    "Unsupported": "simswarm.swarm.base.errors",
+    "UsageError": "simswarm.docker.flags",
     "audit": "simswarm.analysis.audit.auditor",
     "load_scenario": "simswarm.scenario.loading.load",
     "run": "simswarm.api",
@@ -59,10 +94,10 @@ def __getattr__(name: str) -> "Any":
 
     if name in _PACKAGES:
         return import_module(f"simswarm.{name}")
-    home = _HOMES.get(name)
-    if home is None:
+    module_name = _LAZY_MODULES.get(name)
+    if module_name is None:
         raise AttributeError(f"module 'simswarm' has no attribute {name!r}")
-    value = getattr(import_module(home), name)
+    value = getattr(import_module(module_name), name)
     globals()[name] = value
     return value
 

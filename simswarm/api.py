@@ -1,9 +1,9 @@
-"""`simswarm.run`: runs any scenario file, a whole swarm's or a hunt's.
+"""Implements `simswarm.run`, which runs any scenario, including those that a hunt has saved.
 
-    run(source) ──> Scenario ── has it `hunt`? ──> managers alone (`result.py`)
-                             └───────────────────> the whole swarm (`runner/runner.py`)
+    run(source) ──> Scenario ── has `x-hunt`? ── yes ──> managers only (`hunt/result.py`)
+                                              └─ no ───> the whole swarm (`runner/runner.py`)
 
-Invariant: nothing of the hunter is imported for a whole swarm's run, but for a planted bug.
+Invariant: a run of a whole swarm imports the hunt's search code only if it has a planted bug.
 """
 
 from __future__ import annotations
@@ -13,15 +13,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from simswarm.files.problems import errors_at
-from simswarm.hunt.planting import bug_of
+from simswarm.files.problems import attribute_errors_to_call
+from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.shipped import find_scenario
+from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.time import Span, duration_argument
+from simswarm.swarm.base.time import Span, parse_duration_argument
 
 
 def run(
@@ -32,24 +33,45 @@ def run(
     until: Span | None = None,
     shares_objects: bool = True,
 ) -> Run:
-    """Run a scenario once.
+    """Simulate a scenario once.
+
+    The run is deterministic: the same scenario and seed always give the same result. A failed
+    expectation doesn't raise an exception; check `Run.verdict`.
 
     Args:
-        source: A file, the name of a shipped scenario, the text of a scenario (more than one
-            line), or one that was read already.
-        seed: Instead of the scenario's own.
-        set: Values to put in place of the file's, by path: `{"cluster.managers": 5}`.
-        until: Where to end, instead of the scenario's own end; a hunt ends by itself.
-        shares_objects: Let the nodes of a large swarm share equal objects, to save memory.
+        source: The scenario: the path of a file, the name of a built-in scenario such as
+            `"leader-crash"`, YAML text (a string with more than one line), or a `Scenario`.
+        seed: The random seed. Defaults to the scenario's seed.
+        set: Overrides of scenario settings, by path, such as `{"cluster.managers": 5}`. Not allowed
+            if `source` is a `Scenario`; pass them to `load_scenario` instead.
+        until: The simulated time at which the run ends, as a string such as `"90s"` or a number of
+            seconds. Defaults to the scenario's end. Not allowed for a scenario with `x-hunt`.
+        shares_objects: If True, the nodes of a large swarm share equal objects to save memory.
+
+    Returns:
+        The finished run, with its verdict (`"pass"`, `"fail"` or `"undecided"`), the result of each
+        expectation and invariant, and the trace.
 
     Raises:
-        ScenarioError: the scenario is wrong; with every error there is.
+        ScenarioError: The scenario or an override is invalid. The message lists all errors.
+        InvalidSpec: The seed is not a non-negative integer.
+        Unsupported: The scenario uses a feature that simswarm doesn't support.
+        FormationFailed: The nodes couldn't form a swarm before the start of the scenario.
+
+    Example:
+        >>> import simswarm
+        >>> run = simswarm.run("leader-crash", seed=7, set={"cluster.managers": 5})
+        >>> run.verdict
+        'pass'
+        >>> run.digest == simswarm.run("leader-crash", seed=7, set={"cluster.managers": 5}).digest
+        True
     """
-    scenario = scenario_of(source, set)
-    end = None if until is None else duration_argument(until)
+    seed = None if seed is None else parse_seed(seed)
+    scenario = resolve_scenario(source, set)
+    end = None if until is None else parse_duration_argument(until)
     if scenario.hunt is None:
-        with bug_of(scenario):
-            done = play(
+        with plant_scenario_bug(scenario):
+            finished_run = play(
                 scenario,
                 seed=seed,
                 until=end,
@@ -57,27 +79,27 @@ def run(
                 planted=scenario.x_mutant,
                 shares_objects=shares_objects,
             )
-        done.check_recorded_digest()
+        finished_run.check_recorded_digest()
     elif end is None:
         from simswarm.hunt.result import perform
 
-        done = perform(scenario, seed)
+        finished_run = perform(scenario, seed)
     else:
-        raise ScenarioError("a hunt ends by itself: x-hunt.fault_phase says how long faults last")
+        raise ScenarioError("a hunt ends by itself: use x-hunt.fault_phase instead of `until`")
     if _is_file(source) and not set and until is None:
-        done.command = f"simswarm run {shlex.quote(str(source))} --seed {done.seed}"
-    return done
+        finished_run.command = f"simswarm run {shlex.quote(str(source))} --seed {finished_run.seed}"
+    return finished_run
 
 
-def scenario_of(source: str | Path | Scenario, set: Mapping[str, Any] | None) -> Scenario:
-    """Return the scenario that the arguments of `run` describe."""
+def resolve_scenario(source: str | Path | Scenario, set: Mapping[str, Any] | None) -> Scenario:
+    """Return the scenario for the `source` and `set` arguments of `run`, loading it if needed."""
     if isinstance(source, Scenario):
         if set:
-            raise ScenarioError("this scenario is loaded already: give `set` to load_scenario")
+            raise ScenarioError("this scenario is already loaded; pass `set` to load_scenario")
         return source
-    found = find_scenario(str(source)) if _is_file(source) else source
-    with errors_at("the argument 'set'"):
-        return load_scenario(found, set, runnable=True)
+    resolved = find_scenario(str(source)) if _is_file(source) else source
+    with attribute_errors_to_call("the argument 'set'"):
+        return load_scenario(resolved, set, runnable=True)
 
 
 def _is_file(source: str | Path | Scenario) -> bool:

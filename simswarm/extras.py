@@ -1,4 +1,4 @@
-"""Tells the user how to install an extra when one of its packages is missing.
+"""Explains how to install an optional dependency (an extra) when its import fails.
 
 simswarm is not published on a package index, where its name could resolve to a stranger's package.
 The suggested command therefore lists the extra's own requirements, and never simswarm itself.
@@ -59,6 +59,14 @@ def needed_by(feature: str) -> Iterator[None]:
             f"{feature} needs the extra [{extra}], but {package} is not installed. "
             f"Install the extra with: {install_command(extra)}"
         ) from None
+
+
+def is_installed(package: str) -> bool:
+    """Return True if a top-level package can be found, without importing it."""
+    try:
+        return find_spec(package) is not None
+    except ModuleNotFoundError:  # An import hook blocks the package.
+        return False
 
 
 def install_command(extra: str) -> str:

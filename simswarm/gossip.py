@@ -1,8 +1,8 @@
-"""Gossip without the simulator: SWIM, Lifeguard, NetworkDB and service discovery.
+"""The gossip layer as a standalone library: SWIM, Lifeguard, NetworkDB and service discovery.
 
     from simswarm.gossip import Key, NetworkDB
 
-The code and its guide are in `swarm/gossip/`.
+The implementation and its README are in `swarm/gossip/`.
 """
 
 from simswarm.swarm.base.entropy import Entropy

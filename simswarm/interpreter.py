@@ -1,7 +1,7 @@
 """Start Python processes that don't import from the current directory.
 
 `python -m` and `python -c` search the current directory before the standard library. simswarm often
-runs in a project that somebody else wrote, where a file such as `json.py` would then be executed.
+runs in an untrusted project directory, where a file such as `json.py` would then be executed.
 Every Python child process is therefore started through this module.
 """
 

@@ -1,4 +1,4 @@
-"""Raft without the simulator: a member of a group, with no clock, network or disk of its own.
+"""Raft as a standalone library: a sans-I/O node that has no clock, network or disk of its own.
 
     from simswarm.raft import Entropy, RaftConfig, RawNode
 

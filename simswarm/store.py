@@ -1,6 +1,6 @@
-"""Swarm's object store without the simulator: view, update, apply, watch.
+"""Swarm's object store as a standalone library, with transactions and watches.
 
-The code is in `swarm/store/`.
+The implementation is in `swarm/store/`.
 """
 
 from simswarm.swarm.store import *

@@ -1,5 +1,8 @@
-"""Hypothesis profiles: the default one repeats itself, so that `main` is green or red for everybody
-alike; the long one (SIMSWARM_LONG=1, `make soak`) draws other examples in every run."""
+"""Hypothesis profiles for the test suite.
+
+The default profile is deterministic, so that `main` has the same result for everybody. The long
+profile (SIMSWARM_LONG=1, `make soak`) generates different examples in every run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Same scenario and seed, same digest: whatever the hashes, Python, process or trace level.
+"""Check that a scenario and seed give the same digest in any process, Python and trace level.
 
     python -m tests.determinism              the matrix (part of the longer suite)
     python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
@@ -34,7 +34,7 @@ from pathlib import Path
 import msgspec
 
 from simswarm.cli.app import run as simswarm
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
@@ -68,7 +68,7 @@ def played(file: str, options: argparse.Namespace) -> str:
     length = Bundle(bundle_of(file, options.bundles)).result["simulated_seconds"] * SECOND
     moments = sorted(int(length * share) for share in options.fork_shares)
     for moment in moments:
-        scenario = forked(scenario, moment, [])
+        scenario = fork_scenario(scenario, moment, [])
     runner = ScenarioRunner(scenario, seed=options.seed)
     runner.form()
     for moment in moments:

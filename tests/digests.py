@@ -4,7 +4,7 @@
     python -m tests.digests --update   pin the current results
 
 A refactoring must leave every result unchanged. A deliberate change of behavior must raise the
-engine number, so `--update` refuses to replace a result that was pinned under the current number.
+model version, so `--update` refuses to replace a result that was pinned under the current number.
 Add `--force` if the scenario itself was edited, or if only the wording of a trace record changed.
 
 `tests/determinism.py` makes the same comparison with the runs that it needs anyway.
@@ -22,13 +22,13 @@ import msgspec
 
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 ROOT = Path(__file__).resolve().parents[1]
 PINNED = ROOT / "tests" / "digests.json"
 HINT = (
-    "If the change is intended, raise ENGINE in simswarm/swarm/base/edition.py and run "
-    "`python -m tests.digests --update`. If you edited the scenario, add `--force` instead."
+    "If the change is intended, raise MODEL_VERSION in simswarm/swarm/base/model_version.py and "
+    "run `python -m tests.digests --update`. If you edited the scenario, add `--force` instead."
 )
 
 
@@ -43,7 +43,7 @@ class Result(msgspec.Struct, frozen=True):
 class Baseline(msgspec.Struct, frozen=True):
     """The contents of `digests.json`."""
 
-    engine: int
+    model_version: int
     scenarios: dict[str, Result]
 
 
@@ -83,7 +83,9 @@ def main() -> int:
     )
     parser.add_argument("files", nargs="*", help="all shipped scenarios by default")
     parser.add_argument("--update", action="store_true", help="pin the current results")
-    parser.add_argument("--force", action="store_true", help="replace results of the same engine")
+    parser.add_argument(
+        "--force", action="store_true", help="replace results of the same model version"
+    )
     options = parser.parse_args()
     baseline, all_files = read_baseline(), shipped()
     files = options.files or all_files
@@ -92,21 +94,23 @@ def main() -> int:
             parser.error(f"{file} is not a shipped scenario; expected a path like {all_files[0]}")
         if file not in baseline.scenarios and not options.update:
             parser.error(f"{file} is not pinned yet; add --update")
-    if options.update and baseline.engine != ENGINE:
-        files = all_files  # A new engine number must not vouch for old results.
+    if options.update and baseline.model_version != MODEL_VERSION:
+        files = all_files  # A new model version must not vouch for old results.
 
     print(f"Running {len(files)} scenarios", flush=True)
     with ProcessPoolExecutor(2) as processes:
         results = dict(zip(files, processes.map(run_scenario, files), strict=True))
     changes = describe_changes(baseline, results)
     print(*changes, f"{len(changes)} of {len(files)} results changed", sep="\n")
-    may_change = options.update and (options.force or baseline.engine < ENGINE)
+    may_change = options.update and (options.force or baseline.model_version < MODEL_VERSION)
     if changes and not may_change:
         print(HINT)
         return 1
     if options.update:
         known = baseline.scenarios | results
-        updated = Baseline(ENGINE, {file: known[file] for file in all_files if file in known})
+        updated = Baseline(
+            MODEL_VERSION, {file: known[file] for file in all_files if file in known}
+        )
         PINNED.write_bytes(msgspec.json.format(msgspec.json.encode(updated)) + b"\n")
     return 0
 

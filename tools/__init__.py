@@ -1,2 +1,1 @@
-"""Programs that record real swarms, and write the pages of `results/` that compare them with
-simulated ones."""
+"""Development tools that benchmark simswarm, record real swarms and write `results/`."""

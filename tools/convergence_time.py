@@ -20,9 +20,9 @@ from simswarm.analysis.sweep.sweep import sample
 from simswarm.files.userfiles import write_file
 from simswarm.report.figure import COLOURS, FAULT, Drawing, new_figure
 from simswarm.report.sample import Sample, format_bound
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from tools.origin import ROOT, written_by
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ PAGE = """\
 
 The swarm and the stack are those of `{scenario}`: three managers
 and the workers in three zones. `web` is scaled to as many replicas as there are workers. Then zone
-`a` crashes for good, with the leader and a third of the workers, and from that moment every link
+`a` crashes permanently, with the leader and a third of the workers, and from that moment every link
 loses packets. The time runs from the crash until the expectation `converged` holds: there is a
 leader, all tasks run, and every node that is up is ready.
 
@@ -111,7 +111,7 @@ runs. Times are simulated seconds.
 The time consists of an election, the six heartbeat periods that a new leader waits for nodes to
 report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
 no time, so the first panel doesn't show the load on a real manager. Every lost packet costs a
-retransmission time-out, so the second panel is worse than TCP with fast retransmission.
+retransmission timeout, so the second panel is worse than TCP with fast retransmission.
 With three workers, the zone sometimes has no task, and the swarm only needs its new leader.
 """
 
@@ -122,7 +122,7 @@ def measure(points: Sequence[Point], seeds: Sequence[int], run: Callable = map) 
     Raises:
         RuntimeError: a run crashed, or failed although it converged in time.
     """
-    text = lock(load_scenario(ROOT / SCENARIO, CHANGES, runnable=True))
+    text = format_locked_scenario(load_scenario(ROOT / SCENARIO, CHANGES, runnable=True))
     jobs = [
         Job(text, point.cell(), number, (seed,), ("converged",), failures=None)
         for number, point in enumerate(points)
@@ -207,7 +207,7 @@ def main() -> None:
         parser.error("--seeds must be at least 1")
     origin = written_by(f"{parser.prog} --seeds {options.seeds}")
     points = list(dict.fromkeys(point for panel in PANELS for point in panel.points()))
-    with process_pool() as pool:
+    with create_process_pool() as pool:
         rows = table(measure(points, range(1, options.seeds + 1), pool.map))
     options.out.mkdir(parents=True, exist_ok=True)
     draw(rows).save(options.out / NAME)

@@ -3,7 +3,7 @@
     python -m tools.everyday [--seeds 50] [--runs-in build/everyday]
 
 Needs a Docker engine that has `debian:forky` or can pull it. The real runs take 20 minutes. Their
-bundles are kept, so a second call plays only those that are missing, and then judges all again.
+bundles are kept, so a second call executes only the missing runs, and then evaluates all runs.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from collections.abc import Iterator
 from concurrent.futures import Executor
 from pathlib import Path
 
+from simswarm.live.validate.formatting import WORDS, format_real_cell, format_simulated_cell
 from simswarm.live.validate.runs import read_real_run
-from simswarm.live.validate.showing import WORDS, real_text, simulated_text
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_scenario
 from tools.origin import ROOT, written_by
-from tools.validation import RUNS, play, row, run_folders, scenario_file, table, validated
+from tools.validation import RUNS, row, run_folders, run_real, scenario_file, table, validated
 
 SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
 """Files in `scenarios/fidelity`. Their expectations hold on a real swarm."""
@@ -36,11 +36,11 @@ REMARKS = Path(__file__).with_name("everyday.md")
 
 
 def section(name: str, runs_in: Path, seeds: range, pool: Executor) -> Iterator[str]:
-    """Play the missing runs of a scenario, judge all of them, and yield its part of the page."""
+    """Execute a scenario's missing runs, evaluate all its runs, and yield its page section."""
     path = f"fidelity/{name}"
     folders = [run_folders(runs_in, path, number + 1)["docker"] for number in range(RUNS)]
     for folder in folders:
-        play(path, "docker", folder)
+        run_real(path, "docker", folder)
     runs = [read_real_run(Bundle(max(folder.glob("*.swrun")))) for folder in folders]
     scenario = load_scenario(scenario_file(path), runnable=True)
     found = validated(scenario, runs, seeds, pool)
@@ -49,9 +49,11 @@ def section(name: str, runs_in: Path, seeds: range, pool: Executor) -> Iterator[
     engines = ", ".join(found.engine_versions)
     yield f"[{scenario.title}](../scenarios/{path}.yaml). Engine {engines}."
     yield from table("expectation", "simulated", "docker", "")
-    for one in found.expectations:
-        real = real_text(one.real["docker"], one.measure)
-        yield row(one.name, simulated_text(one), real, WORDS[one.predicted])
+    for expectation in found.expectations:
+        real = format_real_cell(expectation.real["docker"], expectation.measure)
+        yield row(
+            expectation.name, format_simulated_cell(expectation), real, WORDS[expectation.predicted]
+        )
     yield from ("", f"Facts that differ: {len(found.differences)}.", "")
     yield from (f"- {fact.text}" for fact in found.differences)
 
@@ -65,7 +67,7 @@ def main() -> None:
     origin, seeds = written_by("python -m tools.everyday"), range(1, chosen.seeds + 1)
     remarks = REMARKS.read_text().strip()
     lines = [HEAD.format(runs=RUNS, seeds=len(seeds), origin=origin, remarks=remarks)]
-    with process_pool(None) as pool:
+    with create_process_pool(None) as pool:
         for name in SCENARIOS:
             lines += section(name, chosen.runs_in, seeds, pool)
     (chosen.out / "everyday.md").write_text("\n".join(lines).rstrip() + "\n")

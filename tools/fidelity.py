@@ -18,14 +18,14 @@ from concurrent.futures import Executor
 from itertools import groupby
 from pathlib import Path
 
-from simswarm.live.compare.judging import ENOUGH, Comparison, Row, as_text, compare
+from simswarm.live.compare.evaluation import MIN_SEEDS, Comparison, Row, compare, format_value
 from simswarm.live.compare.network_facts import FAILED_REQUESTS
-from simswarm.live.compare.phases import phase_title
+from simswarm.live.compare.phases import format_phase_title
 from simswarm.live.validate.runs import simulate
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from tools.origin import written_by
 from tools.recordings import read_recording
 
@@ -45,28 +45,31 @@ REASONS: dict[str, str] = {
 """Recording → the reason why its facts differ."""
 
 KINDS = {"count": "counts", "words": "texts", "order": "orders", "timer": "times"}
-HEAD = """# Fidelity: simswarm beside a real swarm
+HEAD = """# Fidelity: simswarm compared with a real swarm
 
 {origin}.
 It compares recordings of Docker Engine 20.10.24 (up to
 three runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by
 these rules: states, messages and counts must be equal or within the simulated
-range, orders must be possible, and times that managers wait must lie between the 0.5 % and the
+range, the order of events must be possible, and the managers' delays must lie between the 0.5 % and
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.
 
 A command with `--only` compares only the recordings with that text in their names. The others keep
-their earlier results, so `engine` names the engine that each recording was compared with.
+their earlier results, so `model version` shows the version that each recording was compared with.
 """
 TABLE = """\
-| recording | engine | seeds | facts | equal | by chance | shown | different |
+| recording | model version | seeds | facts | equal | in range | shown | different |
 |---|---|---|---|---|---|---|---|"""
 
 
-def judge(name: str, seeds: int, pool: Executor) -> Comparison:
+def compare_recording(name: str, seeds: int, pool: Executor) -> Comparison:
     """Compare one recording with its scenario."""
     scenario = load_scenario(SCENARIOS / f"{name}.yaml", runnable=True)
-    simulated = [sample.history for sample in simulate(lock(scenario), range(1, seeds + 1), pool)]
+    simulated = [
+        sample.history
+        for sample in simulate(format_locked_scenario(scenario), range(1, seeds + 1), pool)
+    ]
     return compare(read_recording(RECORDINGS / f"{name}.jsonl.gz"), simulated)
 
 
@@ -82,7 +85,7 @@ def row(name: str, found: Comparison, seeds: int) -> str:
     """Return a recording's row in the table at the top."""
     verdicts = [row.verdict for row in found.rows]
     counts = [verdicts.count(verdict) for verdict in ("equal", "inside", "shown", "different")]
-    cells = (name, ENGINE, seeds, len(verdicts), *counts)
+    cells = (name, MODEL_VERSION, seeds, len(verdicts), *counts)
     return "| " + " | ".join(map(str, cells)) + " |"
 
 
@@ -105,16 +108,16 @@ def main() -> None:
     )
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     args = parser.parse_args()
-    if args.seeds < ENOUGH:
-        parser.error(f"times can be judged only with {ENOUGH} seeds or more")
+    if args.seeds < MIN_SEEDS:
+        parser.error(f"--seeds must be at least {MIN_SEEDS} to compare times")
     page, data_file = args.out / "fidelity.md", args.out / "fidelity.json"
     names = sorted(path.name.removesuffix(".jsonl.gz") for path in RECORDINGS.iterdir())
     parts = earlier(page) if args.only else {}
     data = json.loads(data_file.read_text()) if parts else {}
-    with process_pool() as pool:
+    with create_process_pool() as pool:
         for name in names:
             if args.only in name:
-                found = judge(name, args.seeds, pool)
+                found = compare_recording(name, args.seeds, pool)
                 print(f"{name}: {summary(found)}", flush=True)
                 text = "\n".join(section(name, found)).rstrip()
                 parts[name] = row(name, found, args.seeds), text
@@ -138,7 +141,7 @@ def markdown(comparison: Comparison) -> Iterator[str]:
     yield from (f"| {text} | | | **differs** |" for text in comparison.steps)
     for phase, found in groupby(comparison.rows, key=lambda row: row.phase):
         rows = list(found)
-        yield f"| **{_cell(phase_title(phase))}** | | | {equal_facts(rows)} |"
+        yield f"| **{_cell(format_phase_title(phase))}** | | | {equal_facts(rows)} |"
         for row in rows:
             if is_notable(row):
                 verdict = "**differs**" if row.verdict == "different" else row.verdict
@@ -151,18 +154,18 @@ def summary(comparison: Comparison) -> str:
     counts: Counter[str] = Counter(row.verdict for row in comparison.rows)
     words = {
         "equal": "equal",
-        "inside": "within what chance does",
+        "inside": "within the simulated range",
         "shown": "depend on the machine",
         "different": "different",
     }
     if counts["undecided"]:
-        words["undecided"] = f"not judged (times need {ENOUGH} seeds)"
+        words["undecided"] = f"not evaluated (times need {MIN_SEEDS} seeds)"
     listed = ", ".join(f"{counts[verdict]} {text}" for verdict, text in words.items())
     return f"{len(comparison.rows)} facts: {listed}"
 
 
 def is_notable(row: Row) -> bool:
-    """Return True if a row deserves a line of its own."""
+    """Return True if a row gets its own line in the table: a measurement or a difference."""
     is_measure = row.name.kind in ("timer", "work") or row.name.what == FAILED_REQUESTS
     return is_measure or row.verdict == "different"
 
@@ -181,7 +184,7 @@ def row_title(row: Row) -> str:
 
 def recorded(row: Row) -> str:
     """Return the recorded values of a row."""
-    return ", ".join(as_text(value) for value in row.recorded)
+    return ", ".join(format_value(value) for value in row.recorded)
 
 
 def _cell(text: str) -> str:

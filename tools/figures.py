@@ -1,4 +1,4 @@
-"""Plots distributions over many seeds beside the times of a real swarm.
+"""Plots distributions of failover times over many seeds, compared with a real swarm.
 
     python -m tools.figures [--seeds 500] [--out results]
 
@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from simswarm.report.sample import Sample, ecdf, quantile_rows, share_interval
-from simswarm.runner.executor import process_pool
+from simswarm.report.sample import Sample, build_quantile_rows, compute_wilson_interval, ecdf
+from simswarm.runner.executor import create_process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
@@ -162,7 +162,7 @@ def report(study: Study, found: dict[str, object], recorded: dict[str, list[floa
         "| figure | min | p1 | p50 | p99 | max | censored | real swarm (3 runs) | inside |"
     )
     lines.append("|---|---|---|---|---|---|---|---|---|")
-    for row in quantile_rows(samples):
+    for row in build_quantile_rows(samples):
         real = recorded.get(str(row["sample"]), [])
         sample = samples[str(row["sample"])]
         inside = sum(row["min"] <= value <= max(sample.reached) for value in real) if real else None
@@ -180,7 +180,7 @@ def split_votes(samples: dict[str, Sample]) -> list[str]:
     after = samples["new leader after crash"].reached
     total = len(elections)
     split = sum(count > 1 for count in elections)
-    low, high = share_interval(split, total)
+    low, high = compute_wilson_interval(split, total)
     at_once = [t for t, count in zip(after, elections, strict=True) if count == 1]
     later = [t for t, count in zip(after, elections, strict=True) if count > 1]
     lines = [f"The first vote was split in {split} of {total} runs ({split / total:.1%}; "
@@ -200,10 +200,10 @@ def main() -> None:
     args = parser.parse_args()
     recorded = json.loads((Path(__file__).parent / "recorded.json").read_text())
     lines = ["# Distributions, beside a real swarm", ""]
-    lines += [f"{written_by('python -m tools.figures')}; what was recorded is in "
+    lines += [f"{written_by('python -m tools.figures')}; the recorded times are in "
               "`tools/recorded.json`.", ""]  # fmt: skip
     figures: dict[str, object] = {}
-    with process_pool() as pool:
+    with create_process_pool() as pool:
         for study in STUDIES:
             found = collect(study, range(1, args.seeds + 1), pool)
             samples: dict[str, Sample] = found["samples"]
@@ -212,7 +212,7 @@ def main() -> None:
                 lines += split_votes(samples)
             shown = {name: samples[name] for name in study.shown}
             ecdf(study.title, "seconds", shown).save(args.out / study.scenario)
-            figures[study.scenario] = quantile_rows(samples)
+            figures[study.scenario] = build_quantile_rows(samples)
             print(f"{study.scenario}: {found['passed']} of {found['runs']} passed")
     notes = Path(__file__).with_name("differences.md")
     lines += notes.read_text().splitlines() if notes.exists() else []

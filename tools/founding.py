@@ -8,7 +8,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
-from simswarm.swarm.node.credentials import create_swarm_of, encode_credentials
+from simswarm.swarm.node.credentials import create_swarm_with_managers, encode_credentials
 
 
 def prepare_swarm(
@@ -20,9 +20,9 @@ def prepare_swarm(
     join token.
     """
     managers = [config.name for config in configs if config.members]
-    own = create_swarm_of(managers, entropy, now)
+    own = create_swarm_with_managers(managers, entropy, now)
     new_swarm = own[managers[0]].new_swarm
-    assert new_swarm is not None, "they found the swarm"
+    assert new_swarm is not None, "founding managers create the swarm"
     ready = []
     for config in configs:
         record = b""

@@ -1,15 +1,17 @@
-"""Executes the notebooks' sources, and writes each with its outputs beside it (`make notebooks`).
+"""Executes the notebooks' sources, and stores each as an `.ipynb` file (`make notebooks`).
 
     python -m tools.notebooks [notebooks/NAME.py …]
 
-The same source and code give the same file: cells have numbered ids, and no times or versions are
-kept. Interactive pages are left out, because they are large and sites that show notebooks run no
-scripts.
+The files are reproducible: cells have sequential IDs, and no timestamps or versions are stored. An
+interactive page is replaced by the story of its run, because the page is large and notebook viewers
+don't run scripts.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
+from html import unescape
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -19,23 +21,30 @@ import nbformat
 
 from simswarm.files.userfiles import write_file
 
-FOLDER = Path(__file__).resolve().parents[1] / "notebooks"
-NO_PAGE = "Run this cell to get an interactive page of the run."
+DIRECTORY = Path(__file__).resolve().parents[1] / "notebooks"
+STORY_CAPTION = "The main events of the run (in Jupyter, this output is an interactive page):"
 
 
 def execute(source: Path) -> nbformat.NotebookNode:
-    """Run all cells of a source in an empty folder, and return the notebook with its outputs."""
+    """Run all cells in an empty directory, and return the notebook with its outputs."""
     notebook = jupytext.read(source)
-    with TemporaryDirectory() as folder:
-        resources = {"metadata": {"path": folder}}
+    with TemporaryDirectory() as directory:
+        resources = {"metadata": {"path": directory}}
         nbclient.NotebookClient(
             notebook, timeout=300, resources=resources, record_timing=False, coalesce_streams=True
         ).execute()
     return notebook
 
 
-def as_stored(notebook: nbformat.NotebookNode) -> str:
-    """Return the text of an executed notebook's file."""
+def extract_story(iframe: str) -> str:
+    """Return the story that an embedded page shows when scripts are disabled, as plain text."""
+    fallback = unescape(iframe).partition("<noscript>")[2].partition("</noscript>")[0]
+    events = [unescape(event) for event in re.findall(r"<li>(.*?)</li>", fallback)]
+    return "\n".join([STORY_CAPTION, *events])
+
+
+def serialize(notebook: nbformat.NotebookNode) -> str:
+    """Return the contents of the `.ipynb` file for an executed notebook."""
     notebook.metadata = {
         "kernelspec": notebook.metadata.kernelspec,
         "language_info": {"name": "python"},
@@ -44,16 +53,17 @@ def as_stored(notebook: nbformat.NotebookNode) -> str:
         cell.id = f"cell-{number}"
         cell.metadata.pop("lines_to_next_cell", None)
         for output in cell.get("outputs", []):
-            if output.get("data", {}).get("text/html", "").startswith("<iframe"):
-                output.data = {"text/plain": NO_PAGE}
+            html = output.get("data", {}).get("text/html", "")
+            if html.startswith("<iframe"):
+                output.data = {"text/plain": extract_story(html)}
     return nbformat.writes(notebook) + "\n"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser("python -m tools.notebooks", description=__doc__)
     parser.add_argument("sources", nargs="*", type=Path, help="default: all notebooks")
-    for source in parser.parse_args().sources or sorted(FOLDER.glob("*.py")):
-        write_file(source.with_suffix(".ipynb"), as_stored(execute(source)))
+    for source in parser.parse_args().sources or sorted(DIRECTORY.glob("*.py")):
+        write_file(source.with_suffix(".ipynb"), serialize(execute(source)))
         print(source.with_suffix(".ipynb").name)
 
 

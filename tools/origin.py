@@ -5,25 +5,25 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 ROOT = Path(__file__).resolve().parents[1]
 MEASURED = ("simswarm", "scenarios", "tools")
-"""The folders that a measurement depends on."""
+"""The directories that a measurement depends on."""
 
 
 def written_by(command: str, checkout: Path = ROOT) -> str:
-    """Return "Written by `command` at commit `1c48fccb` (engine 7)", without a full stop.
+    """Return "Written by `command` at commit `1c48fccb` (model version 7)", without a full stop.
 
-    The text says so if the code has uncommitted changes, or if git doesn't know the commit.
+    The sentence also states if the code has uncommitted changes or the commit is unknown.
     """
     try:
         commit = _git(checkout, "rev-parse", "--short=8", "HEAD")
         changed = _git(checkout, "status", "--porcelain", "--", *MEASURED)
     except (OSError, subprocess.CalledProcessError):
-        return f"Written by `{command}` at an unknown commit (engine {ENGINE})"
+        return f"Written by `{command}` at an unknown commit (model version {MODEL_VERSION})"
     changes = ", with uncommitted changes" if changed else ""
-    return f"Written by `{command}` at commit `{commit}` (engine {ENGINE}{changes})"
+    return f"Written by `{command}` at commit `{commit}` (model version {MODEL_VERSION}{changes})"
 
 
 def _git(checkout: Path, *arguments: str) -> str:

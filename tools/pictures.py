@@ -16,31 +16,32 @@ from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from matplotlib.figure import Figure
 from PIL import Image
 from playwright.sync_api import sync_playwright
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.files.userfiles import replacing
+from simswarm.files.userfiles import replace_atomically
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
-EXAMPLE_FILE = re.compile(r"^```yaml\n(# (\S+\.ya?ml)\n.*?)^```", re.MULTILINE | re.DOTALL)
+EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py))\n.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def write_examples(page: Path, folder: Path) -> None:
-    """Write each YAML block of a page that starts with `# NAME.yaml` to a file of that name."""
+    """Write each code block that starts with `# NAME.yaml` or `# NAME.py` to that file."""
     for text, name in EXAMPLE_FILE.findall(page.read_text()):
-        with replacing(folder / name) as file:
+        with replace_atomically(folder / name) as file:
             file.write(text.encode())
 
 
-def plot(run: simswarm.Run, kind: str) -> bytes:
-    """Return a plot of a run as a PNG."""
+def render(figure: Figure) -> bytes:
+    """Return a figure as a PNG."""
     png = BytesIO()
-    run.plot(kind).figure.savefig(png, format="png", dpi=110)
+    figure.savefig(png, format="png", dpi=110)
     return png.getvalue()
 
 
@@ -56,7 +57,7 @@ def screenshot(page: Path, browser: str, part: str = "") -> bytes:
 
 def save(png: bytes, name: str) -> None:
     """Save a picture with 256 colours, which keeps it small."""
-    with replacing(PICTURES / name) as file:
+    with replace_atomically(PICTURES / name) as file:
         Image.open(BytesIO(png)).convert("RGB").quantize().save(file, "png", optimize=True)
 
 
@@ -67,8 +68,10 @@ def main() -> None:
         write_examples(ROOT / "docs" / "tutorial.md", Path())
         write_examples(ROOT / "docs" / "how-to" / "networks.md", Path())
         command(["init", "stack.yml"])
-        save(plot(simswarm.run("scenario.yaml"), "requests"), "tutorial-requests.png")
-        save(plot(simswarm.run("rolling-update"), "tasks"), "rolling-update.png")
+        save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
+        save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
+        table = simswarm.sweep("outage.yaml", seeds=10, grid={"cluster.managers": [3, 5, 7]})
+        save(render(table.plot("converged").figure), "convergence.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
             print("viewer.png and calls.png are kept as they are: install chromium to draw them")

@@ -25,10 +25,10 @@ from pathlib import Path
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
 import simswarm
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, parse_duration
-from simswarm.testing.strategies import Drawn, broken, scenarios
+from simswarm.testing.strategies import GeneratedScenario, list_failures, scenarios
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
 from tools.origin import written_by
@@ -65,14 +65,14 @@ def chunk(number: int) -> list[Outcome]:
         suppress_health_check=list(HealthCheck),
     )
     @given(scenarios(managers=[3, 5, 1], workers=[2, 0, 3]))
-    def draw(scenario: Drawn) -> None:
+    def draw(scenario: GeneratedScenario) -> None:
         found.append(outcome(scenario))
 
     draw()
     return found
 
 
-def outcome(scenario: Drawn) -> Outcome:
+def outcome(scenario: GeneratedScenario) -> Outcome:
     """Run one scenario, and continue for some time after it has converged."""
     (expected,) = scenario.parts["expect"]
     # a scenario without services only expects a leader
@@ -85,11 +85,11 @@ def outcome(scenario: Drawn) -> Outcome:
         run = simswarm.run(scenario.text, until=until)
     except Exception as error:
         return Outcome(scenario.text, kinds, 0, bound, [f"{type(error).__name__}: {error}"])
-    (judged,) = run.expectations
+    (expectation,) = run.expectations
     # a leader that needed no election passes without a measurement
-    unmeasured = 0.0 if judged.verdict == "pass" else bound
-    measured = judged.measured if isinstance(judged.measured, float) else unmeasured
-    wrong = broken(run) + late_tasks(run, healed + measured)
+    unmeasured = 0.0 if expectation.verdict == "pass" else bound
+    measured = expectation.measured if isinstance(expectation.measured, float) else unmeasured
+    wrong = list_failures(run) + late_tasks(run, healed + measured)
     return Outcome(scenario.text, kinds, measured, bound, wrong)
 
 
@@ -152,7 +152,7 @@ def main() -> int:
     args = parser.parse_args()
     numbers = range(args.first, args.first + -(-args.runs // CHUNK))
     outcomes: list[Outcome] = []
-    with process_pool(args.jobs) as pool:
+    with create_process_pool(args.jobs) as pool:
         for done in pool.map(chunk, numbers):
             outcomes += done
             bad = sum(bool(outcome.wrong) for outcome in outcomes)

@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from simswarm.files.userfiles import open_file, read_lines, unpacked_lines
+from simswarm.files.userfiles import open_file, read_gzip_lines, read_lines
 from simswarm.live.compare.history import (
     History,
     NodeChange,
@@ -30,14 +30,14 @@ from simswarm.live.compare.history import (
 )
 from simswarm.live.compare.networks import Networks, Requests
 from simswarm.live.compare.steps import (
-    ANSWER,
     END_CONTAINER,
+    MAX_RESPONSE_DELAY,
     Step,
-    label_changes,
-    of_fault,
-    steps_of_command,
+    build_fault_step,
+    parse_command_steps,
+    parse_label_changes,
 )
-from simswarm.live.compare.tolerances import BLUR, POLL
+from simswarm.live.compare.tolerances import POLL, TIME_PRECISION
 from simswarm.report.knowledge import Periods
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -60,20 +60,20 @@ def read_recording(path: Path) -> list[History]:
             runs.setdefault(int(record.get("run", 1)), []).append(record)
             float(record["t"]), str(record["kind"])
         except (msgspec.DecodeError, AttributeError, LookupError, TypeError, ValueError) as error:
-            raise ScenarioError(f"{path}:{number}: no record of a swarm ({error})") from None
+            raise ScenarioError(f"{path}:{number}: not a valid record ({error})") from None
     if not runs:
         raise ScenarioError(f"{path}: an empty recording")
     try:
         return [_history(f"run {run}", records) for run, records in sorted(runs.items())]
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
-        raise ScenarioError(f"{path}: no recording of a swarm ({error!r})") from None
+        raise ScenarioError(f"{path}: not a recording of a swarm ({error!r})") from None
 
 
 def _lines(path: Path) -> Iterator[bytes]:
     try:
         with open_file(path) as packed:
             if path.suffix == ".gz":
-                yield from unpacked_lines(packed)
+                yield from read_gzip_lines(packed)
             else:
                 yield from read_lines(packed)
     except (EOFError, zlib.error, gzip.BadGzipFile) as error:
@@ -87,7 +87,7 @@ def _history(name: str, records: list[Record]) -> History:
     nodes = [record for record in seen if record["kind"] == "node"]
     return History(
         name=name,
-        steps=tuple(sorted(_of_nodes(_steps(seen), nodes), key=lambda step: step.t)),
+        steps=tuple(sorted(_assign_to_nodes(_steps(seen), nodes), key=lambda step: step.t)),
         tasks=tuple(_tasks(seen)),
         nodes=tuple(_nodes(seen)),
         updates=tuple(_updates(seen)),
@@ -96,14 +96,14 @@ def _history(name: str, records: list[Record]) -> History:
         ),
         managers=frozenset(record["node"] for record in nodes if record["role"] == "manager"),
         end=max(record["t"] for record in records),
-        precision=BLUR,
+        precision=TIME_PRECISION,
         source="recorded",
         networks=_read_networks(seen),
         labels=tuple(
             (record["t"], *change)
             for record in commands
             if not record.get("rc")
-            for change in label_changes(record["cmd"])
+            for change in parse_label_changes(record["cmd"])
         ),
     )
 
@@ -113,13 +113,13 @@ def _steps(records: list[Record]) -> Iterator[Step]:
     tried: dict[str, float] = {}
     for record in records:
         if record["kind"] == "fault":
-            yield of_fault(record["t"], record["action"], record["host"])
+            yield build_fault_step(record["t"], record["action"], record["host"])
         elif record["kind"] == "cmd":
             began = tried.setdefault(record["cmd"], record["t"])
             if not record.get("rc"):
                 del tried[record["cmd"]]
                 took = record["t"] + record.get("took", 0.0) - began
-                yield from steps_of_command(began, record["cmd"], record["host"], took)
+                yield from parse_command_steps(began, record["cmd"], record["host"], took)
                 yield from _ended_containers(record, records)
 
 
@@ -133,11 +133,11 @@ def _ended_containers(command: Record, records: list[Record]) -> Iterator[Step]:
             if record.get("action") == "kill" and "task" in record and record["task"] in words
         }
         for task, t in signals.items():
-            sent = max(command["t"], t - ANSWER)  # The event follows the signal.
+            sent = max(command["t"], t - MAX_RESPONSE_DELAY)  # The event follows the signal.
             yield Step(sent, END_CONTAINER, task.partition(".")[0], words)
 
 
-def _of_nodes(steps: Iterable[Step], nodes: Iterable[Record]) -> Iterator[Step]:
+def _assign_to_nodes(steps: Iterable[Step], nodes: Iterable[Record]) -> Iterator[Step]:
     """Assign steps on a host to the node that it is at that time: a host that joins again is a new
     node, `node-6~2`, which is seen only afterwards."""
     first: dict[str, float] = {}
@@ -239,7 +239,7 @@ def _read_networks(records: Sequence[Record]) -> Networks:
                 groups[host] = members
             case "event" if record["action"] == "die" and "task" in record:
                 found.died.setdefault(record["task"], t)
-            case "fault" if of_fault(t, record["action"], record["host"]).verb == "crash":
+            case "fault" if build_fault_step(t, record["action"], record["host"]).verb == "crash":
                 groups.pop(record["host"], None)
                 for by_host in (*found.watched.values(), *found.listed.values()):
                     by_host.get(record["host"], Periods()).set(t, False)

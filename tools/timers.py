@@ -1,4 +1,4 @@
-"""Compares the distributions of Swarm's timers over 200 seeds with the rules behind them.
+"""Compares the distributions of Swarm's timers over 200 seeds with their theoretical rules.
 
     python -m tools.timers [--seeds 200] [--out results]
 
@@ -21,7 +21,7 @@ from pathlib import Path
 
 import numpy as np
 
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
@@ -48,8 +48,8 @@ def _grid(count: int = GRID) -> list[float]:
 
 
 def node_down() -> list[float]:
-    """A node sends heartbeats. Each answer contains the next period p, 4.5 to 5.5 s, and the node
-    may miss three of them. It dies at a random time, so more often in a longer period."""
+    """A node sends heartbeats. Each response contains the next period p, 4.5 to 5.5 s, and the
+    node may miss three of them. It dies at a random time, so more often in a longer period."""
     found = []
     for p, a in product(_grid(100), _grid(550)):
         period, age = 4.5 + p, 5.5 * a
@@ -227,7 +227,7 @@ def sample(number: int, seeds: int, pool: Executor) -> list[float]:
 # ── comparison ───────────────────────────────────────────────────────────────────────────────
 
 
-def judge(values: Sequence[float], timer: Timer) -> dict[str, object]:
+def compare_with_rule(values: Sequence[float], timer: Timer) -> dict[str, object]:
     """Compare a timer's values with its rule; `follows` is True if they agree."""
     from scipy import stats
 
@@ -304,15 +304,15 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     args = parser.parse_args()
     rows, split = [], ""
-    with process_pool() as pool:
+    with create_process_pool() as pool:
         for number, timer in enumerate(TIMERS):
             values = sample(number, args.seeds, pool)
-            rows.append(judge(values, timer))
+            rows.append(compare_with_rule(values, timer))
             print(f"{timer.title}: {'follows' if rows[-1]['follows'] else 'DIFFERS'}", flush=True)
             if timer.rule is first_election:
                 refused = args.seeds - len(values)
                 split = (f"The first vote was refused in {refused} of {args.seeds} runs; "
-                         f"the rule says {split_share():.1%}.")  # fmt: skip
+                         f"the rule predicts {split_share():.1%}.")  # fmt: skip
     args.out.mkdir(parents=True, exist_ok=True)
     (args.out / "timers.md").write_text(page(rows, args.seeds, split))
     (args.out / "timers.json").write_text(json.dumps(rows, indent=1) + "\n")

@@ -3,10 +3,10 @@
     python -m tools.validation [NAME …] [--at-once 1] [--seeds 50] [--runs-in build/validation]
 
 Needs a Docker engine. The real runs take two hours if they run one at a time. Their bundles are
-kept, so a second call plays only those that are missing, and then judges all of them again.
+kept, so a second call executes only the missing runs, and then evaluates all runs again.
 
-It also measures what calibration gains: it fits a scenario to the first run of each column, and
-scores the simulation against the other runs before and after.
+It also measures the benefit of calibration: it fits a scenario to the first run of each column,
+and scores the simulation against the other runs before and after.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from simswarm.live.validate.calibration import calibrate, calibrated_text
+from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
+from simswarm.live.validate.formatting import WORDS, format_real_cell, format_simulated_cell
 from simswarm.live.validate.prediction import Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, read_real_run, simulate
-from simswarm.live.validate.score import Score, scores
-from simswarm.live.validate.showing import WORDS, real_text, simulated_text
-from simswarm.live.validate.validation import Validation, judge, simulated_scenario
-from simswarm.runner.executor import process_pool
+from simswarm.live.validate.score import Score, compute_scores
+from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
+from simswarm.runner.executor import create_process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from tools.origin import ROOT, written_by
 
@@ -53,8 +53,8 @@ EXPLANATIONS = Path(__file__).with_name("validation.md")
 """The part of the page that explains the misses; it must name every scenario that has one."""
 
 
-class Judged(NamedTuple):
-    """One scenario: all its runs, and the scores of the later ones without and with calibration."""
+class Evaluation(NamedTuple):
+    """A scenario's validation, and the scores of its later runs before and after calibration."""
 
     name: str
     validation: Validation
@@ -67,12 +67,12 @@ def scenario_file(name: str) -> Path:
 
 
 def run_folders(runs_in: Path, name: str, number: int) -> dict[str, Path]:
-    """Return the folder of each column's bundle."""
+    """Return the directory of each column's bundle."""
     return {column: runs_in / Path(name).name / f"{column}-{number}" for column in REAL_COLUMNS}
 
 
-def play(name: str, column: str, folder: Path) -> None:
-    """Play one real run, unless its bundle is there."""
+def run_real(name: str, column: str, folder: Path) -> None:
+    """Execute one real run, unless its bundle already exists."""
     if any(folder.glob("*.swrun")):
         return
     folder.mkdir(parents=True, exist_ok=True)
@@ -92,21 +92,26 @@ def read_runs(runs_in: Path, name: str, number: int) -> list[RealRun]:
 def validated(
     scenario: Scenario, runs: Sequence[RealRun], seeds: range, pool: Executor
 ) -> Validation:
-    as_run = simulated_scenario(scenario, runs)
-    return judge(as_run, list(simulate(lock(as_run), seeds, pool)), runs)
+    as_run = build_simulated_scenario(scenario, runs)
+    return evaluate(as_run, list(simulate(format_locked_scenario(as_run), seeds, pool)), runs)
 
 
-def judged(name: str, runs_in: Path, seeds: range, pool: Executor) -> Judged:
+def evaluate_scenario(name: str, runs_in: Path, seeds: range, pool: Executor) -> Evaluation:
     scenario = load_scenario(scenario_file(name), runnable=True)
     first, *later = (read_runs(runs_in, name, number) for number in range(1, RUNS + 1))
     unseen = [run for runs in later for run in runs]
-    whole = validated(scenario, [*first, *unseen], seeds, pool)
-    before = judge(whole.scenario, whole.samples, unseen)
-    fitted = calibrated_text(scenario, calibrate(scenario, first).changes, "calibrated")
+    overall = validated(scenario, [*first, *unseen], seeds, pool)
+    before = evaluate(overall.scenario, overall.samples, unseen)
+    fitted = format_calibrated_scenario(scenario, calibrate(scenario, first).changes, "calibrated")
     after = validated(load_scenario(fitted), unseen, seeds, pool)
-    print(f"{name}: {WORDS[whole.predicted]}", flush=True)
-    return Judged(
-        name, whole, *(scores(one.expectations, one.samples, unseen) for one in (before, after))
+    print(f"{name}: {WORDS[overall.predicted]}", flush=True)
+    return Evaluation(
+        name,
+        overall,
+        *(
+            compute_scores(validation.expectations, validation.samples, unseen)
+            for validation in (before, after)
+        ),
     )
 
 
@@ -121,28 +126,35 @@ def table(*head: str) -> list[str]:
     return ["", row(*head), row(*["---"] * len(head))]
 
 
-def counts(found: Sequence[Judged], column: str) -> str:
+def counts(evaluations: Sequence[Evaluation], column: str) -> str:
     """Count a column's expectations by their outcome."""
     outcomes = [
         cell.predicted
-        for one in found
-        for prediction in one.validation.expectations
+        for evaluation in evaluations
+        for prediction in evaluation.validation.expectations
         for name, cell in prediction.real.items()
         if name == column
     ]
     return ", ".join(f"{outcomes.count(value)} {word.lower()}" for value, word in WORDS.items())
 
 
-def expectation_row(one: Prediction) -> str:
-    real = [real_text(one.real[column], one.measure) for column in REAL_COLUMNS]
-    remark = f"{WORDS[one.predicted]}: {one.reason}" if one.reason else WORDS[one.predicted]
-    return row(one.name, simulated_text(one), *real, remark)
+def expectation_row(prediction: Prediction) -> str:
+    real = [
+        format_real_cell(prediction.real[column], prediction.measure) for column in REAL_COLUMNS
+    ]
+    remark = (
+        f"{WORDS[prediction.predicted]}: {prediction.reason}"
+        if prediction.reason
+        else WORDS[prediction.predicted]
+    )
+    return row(prediction.name, format_simulated_cell(prediction), *real, remark)
 
 
-def section(one: Judged) -> Iterator[str]:
-    validation = one.validation
-    yield from ("", f"### {Path(one.name).name}", "")
-    yield f"[`{one.name}.yaml`](../scenarios/{one.name}.yaml): {SCENARIOS[one.name]}."
+def section(evaluation: Evaluation) -> Iterator[str]:
+    validation = evaluation.validation
+    yield from ("", f"### {Path(evaluation.name).name}", "")
+    file = f"{evaluation.name}.yaml"
+    yield f"[`{file}`](../scenarios/{file}): {SCENARIOS[evaluation.name]}."
     yield from table("expectation", "simulated", *REAL_COLUMNS, "")
     yield from map(expectation_row, validation.expectations)
     yield ""
@@ -150,38 +162,48 @@ def section(one: Judged) -> Iterator[str]:
     if disturbed:
         yield f"The machine stalled in {disturbed} of the {len(validation.runs)} real runs."
     facts = validation.differences
-    yield f"Facts that differ: {len(facts)}." + " The first of them:\n" * bool(facts)
+    introduction = " The first of them:\n" if facts else ""
+    yield f"Facts that differ: {len(facts)}.{introduction}"
     for fact in facts[:3]:
         doubt = f" (undecided: {fact.doubt})" if fact.doubt else ""
-        yield f"- {fact.column}: {'**not predicted:** ' * fact.decides}{fact.text}{doubt}"
+        mark = "**not predicted:** " if fact.decides else ""
+        yield f"- {fact.column}: {mark}{fact.text}{doubt}"
 
 
-def total(found: Sequence[dict[str, Score]], group: str) -> str:
+def total(all_scores: Sequence[dict[str, Score]], group: str) -> str:
     """Add up the scores of all scenarios."""
-    parts = [one[group] for one in found if one[group].times]
-    times, inside = sum(one.times for one in parts), sum(one.inside for one in parts)
+    parts = [by_group[group] for by_group in all_scores if by_group[group].times]
+    times, inside = sum(part.times for part in parts), sum(part.inside for part in parts)
     if not times:
         return "none"
-    error = sum((one.mean_error or 0) * one.times for one in parts) / times
+    error = sum((part.mean_error or 0) * part.times for part in parts) / times
     return f"{inside} of {times} inside ({inside / times:.0%}), off by {error:.2f} s"
 
 
-def page(found: Sequence[Judged], seeds: range, at_once: int, command: str) -> Iterator[str]:
-    versions = sorted({version for one in found for version in one.validation.engine_versions})
+def page(
+    evaluations: Sequence[Evaluation], seeds: range, at_once: int, command: str
+) -> Iterator[str]:
+    versions = sorted(
+        {version for evaluation in evaluations for version in evaluation.validation.engine_versions}
+    )
     yield from ("# Validation", "")
     yield (
-        f"{len(found)} shipped scenarios, each simulated with {len(seeds)} seeds, and run {RUNS} "
-        f"times with simswarm's nodes (live) and {RUNS} times on Docker's own swarm, Engine "
-        f"{' and '.join(versions)}. The machine had {os.cpu_count()} CPUs and played {at_once} "
-        "or fewer of the real runs at a time. All images were stand-ins. "
+        f"{len(evaluations)} shipped scenarios, each simulated with {len(seeds)} seeds, and "
+        f"run {RUNS} times with simswarm's nodes (live) and {RUNS} times on Docker's own swarm, "
+        f"Engine {' and '.join(versions)}. The machine had {os.cpu_count()} CPUs and executed "
+        f"{at_once} or fewer of the real runs at a time. All containers ran stub images. "
         "[Validate a scenario](../docs/how-to/validate.md) has the rules and the tolerances."
     )
     yield from ("", f"{written_by(command)}.", "")
-    yield from (f"- Expectations, {column}: {counts(found, column)}." for column in REAL_COLUMNS)
+    yield from (
+        f"- Expectations, {column}: {counts(evaluations, column)}." for column in REAL_COLUMNS
+    )
     yield from table("scenario", "what happens", "verdict")
-    for one in found:
-        name = Path(one.name).name
-        yield row(f"[{name}](#{name})", SCENARIOS[one.name], WORDS[one.validation.predicted])
+    for evaluation in evaluations:
+        name = Path(evaluation.name).name
+        yield row(
+            f"[{name}](#{name})", SCENARIOS[evaluation.name], WORDS[evaluation.validation.predicted]
+        )
     yield from ("", EXPLANATIONS.read_text().strip(), "", "## What calibration gains", "")
     yield (
         "Each scenario was calibrated with the first run of each column, and is scored on the "
@@ -189,34 +211,43 @@ def page(found: Sequence[Judged], seeds: range, at_once: int, command: str) -> I
         "time, without any tolerance. *Off by* is the mean distance from the simulated median."
     )
     yield from table("real times", "as shipped", "calibrated")
-    for group in found[0].before:
-        before, after = [one.before for one in found], [one.after for one in found]
+    for group in evaluations[0].before:
+        before, after = (
+            [evaluation.before for evaluation in evaluations],
+            [evaluation.after for evaluation in evaluations],
+        )
         yield row(group, total(before, group), total(after, group))
     yield from ("", "## The scenarios")
-    for one in found:
-        yield from section(one)
+    for evaluation in evaluations:
+        yield from section(evaluation)
 
 
-def unexplained(found: Sequence[Judged]) -> list[str]:
+def unexplained(evaluations: Sequence[Evaluation]) -> list[str]:
     """Return the scenarios that weren't predicted, and that the explanations don't name."""
     text = EXPLANATIONS.read_text()
-    missed = (Path(one.name).name for one in found if one.validation.predicted is not True)
+    missed = (
+        Path(evaluation.name).name
+        for evaluation in evaluations
+        if evaluation.validation.predicted is not True
+    )
     return [name for name in missed if f"`{name}`" not in text]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="play only these; write no page")
-    parser.add_argument("--at-once", type=int, default=1, help="real runs at the same time")
+    parser.add_argument(
+        "names", nargs="*", metavar="NAME", help="run only these scenarios and write no page"
+    )
+    parser.add_argument("--at-once", type=int, default=1, help="number of concurrent real runs")
     parser.add_argument("--seeds", type=int, default=50)
     parser.add_argument("--runs-in", type=Path, default=ROOT / "build" / "validation")
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     chosen = parser.parse_args()
     if unknown := set(chosen.names) - set(SCENARIOS):
-        parser.error(f"{', '.join(unknown)}: the names are {', '.join(SCENARIOS)}")
-    with ThreadPoolExecutor(chosen.at_once) as players:
+        parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(SCENARIOS)}")
+    with ThreadPoolExecutor(chosen.at_once) as executor:
         jobs = [
-            players.submit(play, name, column, folder)
+            executor.submit(run_real, name, column, folder)
             for number in range(1, RUNS + 1)
             for name in chosen.names or SCENARIOS
             for column, folder in run_folders(chosen.runs_in, name, number).items()
@@ -226,12 +257,12 @@ def main() -> None:
     if chosen.names:
         return
     seeds = range(1, chosen.seeds + 1)
-    with process_pool(None) as pool:
-        found = [judged(name, chosen.runs_in, seeds, pool) for name in SCENARIOS]
+    with create_process_pool(None) as pool:
+        evaluations = [evaluate_scenario(name, chosen.runs_in, seeds, pool) for name in SCENARIOS]
     command = f"python -m tools.validation --at-once {chosen.at_once} --seeds {chosen.seeds}"
-    lines = page(found, seeds, chosen.at_once, command)
+    lines = page(evaluations, seeds, chosen.at_once, command)
     (chosen.out / "validation.md").write_text("\n".join(lines) + "\n")
-    if missed := unexplained(found):
+    if missed := unexplained(evaluations):
         sys.exit(f"{EXPLANATIONS} doesn't explain the misses of {', '.join(missed)}")
 
 

@@ -1,5 +1,5 @@
-# Question: where do tasks go on an idle swarm?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: where are tasks placed on an idle swarm?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: a-create-spread
 title: Services created on an idle swarm

@@ -1,8 +1,8 @@
-# Question: what does it cost to go on with one manager of three?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what is the cost of recovering with only one of three managers?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: alone
-title: Two of three managers are lost; the third goes on alone
+title: Two of three managers are lost; the third forces a new cluster
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,5 +1,5 @@
 # Question: which slots and nodes are added and removed when a service is scaled?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: b-scale-up-down
 title: A service scaled up and down

@@ -1,5 +1,5 @@
 # Question: how long does a swarm take to notice that a worker died, and to replace its tasks?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: c-worker-crash
 title: A worker dies with all its containers, and comes back

@@ -1,8 +1,8 @@
 # Question: what happens to an update when its service is scaled, or removed?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: changed-under-way
-title: A service is scaled, and removed, while it is updated
+title: A service is scaled, and removed, during an update
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,8 +1,8 @@
-# Question: how long is a swarm without a leader, and when are the dead leader's tasks replaced?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how long does leader failover take, and when are the failed leader's tasks replaced?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: e-leader-crash
-title: The leader dies with its containers, and comes back
+title: Leader failover after the leader crashes with its containers
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}

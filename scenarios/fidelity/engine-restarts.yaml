@@ -1,8 +1,8 @@
 # Question: what does `systemctl restart docker` cost on a worker, and on the only manager?
-# The same was done to a real swarm of Engine 28: see results/everyday.md.
+# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
 simswarm: 1
 name: engine-restarts
-title: A worker's engine restarts in good order, and then the only manager's
+title: Graceful engine restart on a worker, then on the only manager
 cluster: {managers: 1, workers: 2, engine: "28"}
 images:
   lab/web:v1: {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, sigterm: finish}

@@ -1,5 +1,5 @@
-# Question: does the swarm stay in service while the package of Docker is replaced on one node after the other?
-# The same was done to a real swarm of Engine 28: see results/everyday.md.
+# Question: does the swarm stay available while the Docker package is upgraded on one node at a time?
+# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
 simswarm: 1
 name: engines-upgraded
 title: Each node is drained, its engine is stopped and started, and it is activated again

@@ -1,5 +1,5 @@
 # Question: in what order does a rolling update stop and start tasks?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: g-rolling-update
 title: A rolling update, stop-first and then start-first

@@ -1,5 +1,5 @@
-# Question: how does a global service's update go on while nodes come and go?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how does the update of a global service proceed while node availability changes?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: global-updates
 title: A global service is updated while nodes are drained and paused

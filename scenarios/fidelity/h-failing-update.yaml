@@ -1,5 +1,5 @@
-# Question: what becomes of an update to an image whose command fails after two seconds?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what happens to an update to an image whose command fails after two seconds?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: h-failing-update
 title: An update to a broken image, paused and then rolled back

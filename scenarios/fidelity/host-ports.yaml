@@ -1,8 +1,8 @@
-# Question: what waits when every node's port is taken, and what can't start first?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: which tasks stay pending when a host port is in use on every node, and can a start-first update proceed?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: host-ports
-title: More tasks than ports of nodes, and an update that can't start first
+title: More tasks than free host ports, and a blocked start-first update
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,5 +1,5 @@
-# Question: what moves when a node is drained, and what comes back afterwards?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: which tasks move when a node is drained, and do they return afterwards?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: i-drain-reactivate
 title: A node is drained and activated again; another one is paused

@@ -1,8 +1,8 @@
-# Question: how many tasks of a job run at a time, and what is done again?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how many tasks of a job run concurrently, and which are retried?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: jobs
-title: Jobs that end, that fail, and that are run again
+title: Jobs that complete, fail, and are rerun
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 400ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,5 +1,5 @@
 # Question: what does a preference for zones change, where zones have three, two and one nodes?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: k-placement-pref
 title: Tasks spread over zones of different sizes

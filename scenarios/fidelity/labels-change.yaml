@@ -1,8 +1,8 @@
-# Question: when do tasks move whose nodes don't fit their constraints any more?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: when are tasks rescheduled after their nodes stop satisfying a constraint?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: labels-change
-title: Nodes stop fitting a constraint, and others begin to
+title: Label changes alter which nodes satisfy a constraint
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

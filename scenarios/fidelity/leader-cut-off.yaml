@@ -1,8 +1,8 @@
-# Question: how long is a swarm without a leader when the old one is only cut off?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how long does leader failover take when the old leader is partitioned but still running?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: leader-cut-off
-title: The leader is cut off, and comes back to another one
+title: The leader is partitioned, and rejoins under a new leader
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,5 +1,5 @@
 # Question: what does a swarm do when a worker leaves, and when it joins again?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: leave-and-join
 title: A worker leaves, is removed, and joins again

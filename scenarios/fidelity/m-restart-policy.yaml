@@ -1,8 +1,8 @@
-# Question: when is a command that ends started again, and how often?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: when is a container that exits restarted, and how often?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: m-restart-policy
-title: Commands that end, under every restart condition
+title: Containers that exit, under every restart condition
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}

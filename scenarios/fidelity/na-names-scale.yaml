@@ -1,9 +1,9 @@
-# Question: when do clients see the addresses of tasks come and go?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+# Question: when do task addresses appear in and disappear from DNS?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# The service `client` represents the containers, one per host, that made the DNS lookups and requests there.
 simswarm: 1
 name: na-names-scale
-title: Names follow a service from 3 to 6 to 2 tasks
+title: DNS records while a service scales from 3 to 6 to 2 tasks
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/client:v1: {pull: 0s}

@@ -1,9 +1,9 @@
 # Question: what do clients see when all managers restart, and when the leader dies?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# Each flow stands for the client on one host, which sent four times as many requests.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# Each flow represents the client on one host, which sent four times as many requests.
 simswarm: 1
 name: names-manager-faults
-title: Names and requests while all managers restart and the leader dies
+title: DNS and requests while all managers restart and the leader crashes
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: {pull: 0s, start: 11s..16s, stop: 100ms..1s, listen: 0s}

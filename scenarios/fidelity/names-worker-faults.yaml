@@ -1,9 +1,9 @@
 # Question: what do clients see when a worker is cut off, and when one dies?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# Each flow stands for the client on one host, which sent four times as many requests.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# Each flow represents the client on one host, which sent four times as many requests.
 simswarm: 1
 name: names-worker-faults
-title: Names and requests while one worker is cut off and another dies
+title: DNS and requests while one worker is partitioned and another crashes
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: {pull: 0s, start: 5s..13s, stop: 100ms..1s, listen: 0s}

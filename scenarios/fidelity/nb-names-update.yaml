@@ -1,6 +1,6 @@
 # Question: which rolling updates lose requests?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# The service `client` represents the containers, one per host, that made the DNS lookups and requests there.
 simswarm: 1
 name: nb-names-update
 title: Five rolling updates of a server that needs 2 s to listen

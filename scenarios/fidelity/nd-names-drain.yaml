@@ -1,9 +1,9 @@
-# Question: does a task's name go before its container does?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+# Question: is a task's DNS record removed before its container stops?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# The service `client` represents the containers, one per host, that made the DNS lookups and requests there.
 simswarm: 1
 name: nd-names-drain
-title: Names while a node is drained
+title: DNS records while a node is drained
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/client:v1: {pull: 0s}

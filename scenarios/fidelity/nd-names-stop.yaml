@@ -1,6 +1,6 @@
-# Question: what do clients notice when a container ends behind the back of the swarm?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
-# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+# Question: what do clients see when a container is stopped directly on its host, bypassing Swarm?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
+# The service `client` represents the containers, one per host, that made the DNS lookups and requests there.
 simswarm: 1
 name: nd-names-stop
 title: Containers are stopped and killed on their host

@@ -1,8 +1,8 @@
-# Question: what happens while the only manager is off, and how soon is the swarm whole again?
-# The same was done to a real swarm of Engine 28: see results/everyday.md.
+# Question: what happens while the only manager is down, and how soon are all replicas running again?
+# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
 simswarm: 1
 name: one-manager
-title: The only manager loses power, and a container ends meanwhile
+title: The only manager loses power, and a container exits during the outage
 cluster: {managers: 1, workers: 2, engine: "28", node: {boot: 5s}}
 images:
   lab/web:v1: {pull: 0s, listen: 0s, sigterm: finish}

@@ -1,8 +1,8 @@
-# Question: what is said of tasks that fit nowhere, and what happens when room appears?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how are unschedulable tasks reported, and what happens when capacity becomes available?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: q-unschedulable
-title: Tasks that fit nowhere
+title: Tasks that no node can run
 cluster:
   engine: "20.10"
   managers: 3

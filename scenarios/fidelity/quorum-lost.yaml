@@ -1,8 +1,8 @@
-# Question: what still works when two of three managers are gone, and when is all well again?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what still works when two of three managers are down, and when does the swarm recover?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: quorum-lost
-title: Two of three managers die; one after the other comes back
+title: Two of three managers crash, and recover one at a time
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

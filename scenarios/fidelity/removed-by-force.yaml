@@ -1,8 +1,8 @@
-# Question: what goes on with the tasks of a node that is removed while it works?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what happens to the tasks of a running node that is forcibly removed?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: removed-by-force
-title: A worker that works is removed, and one that is down
+title: Forced removal of a running worker and of a worker that is down
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

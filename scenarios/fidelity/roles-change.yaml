@@ -1,5 +1,5 @@
-# Question: what happens to tasks and to the lead when managers and workers change places?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what happens to tasks and leadership when nodes are promoted and demoted?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: roles-change
 title: A worker is promoted, a manager demoted, then the leader

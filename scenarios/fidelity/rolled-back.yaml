@@ -1,8 +1,8 @@
-# Question: what is left of an update that fails, for each of its reasons?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what state does a failed update leave behind, for each cause of failure?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: rolled-back
-title: Updates that fail, by commands that end and by an image that nobody has
+title: Updates that fail because containers exit or the image doesn't exist
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 900ms, p99: 3s}, listen: 0s, stop: 100ms..900ms}

@@ -1,8 +1,8 @@
-# Question: how many ended tasks are kept, and when do they go?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how many terminated tasks are kept, and when are they deleted?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: short-history
-title: Ended tasks go once there are more than the limit, which changes
+title: Terminated tasks are deleted as the task history limit changes
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,5 +1,5 @@
 # Question: can a stack be deployed again right after `docker stack rm`?
-# The same was done to a real swarm of Engine 28: see results/everyday.md.
+# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
 simswarm: 1
 name: stack-removed
 title: A stack is removed and deployed again, at once and after a wait

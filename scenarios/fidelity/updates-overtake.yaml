@@ -1,8 +1,8 @@
-# Question: what does a new update do to the one that is under way?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: how does a new update affect an update in progress?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: updates-overtake
-title: Updates and rollbacks that come while others are under way
+title: Updates and rollbacks issued while another is in progress
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,8 +1,8 @@
-# Question: what becomes of a worker's tasks while nobody hears of it, and when it is back?
-# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Question: what happens to a worker's tasks while it is partitioned, and after it reconnects?
+# Also recorded on a real six-node swarm on one busy machine; `images` has the container timings measured there.
 simswarm: 1
 name: worker-cut-off
-title: A worker goes on alone, and comes back
+title: A worker is partitioned from the swarm, and reconnects
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}

@@ -1,18 +1,19 @@
-# The hunt of a whole swarm: `simswarm hunt control-plane`. Most seeds draw their own settings, services and
-# commands. Seeds 1, 16, 32, ... add faults to this story, in which customers send requests all the time.
+# Fuzzes a complete swarm with fault injection: `simswarm hunt control-plane`. Most seeds generate their own
+# settings, services and commands. Seeds 1, 16, 32, ... add faults to this scenario, in which clients send
+# requests continuously.
 simswarm: 1
 x-services: drawn
 x-outcome: checked
 x-commands: valid
 name: control-plane
-title: Every kind of service, and an operator who never rests
+title: Every kind of service, with a continuous stream of operator commands
 cluster:
   managers: 3
   workers: 3
   raft: {tick: 200ms, election_tick: 5, snapshot_interval: 100, log_entries_for_slow_followers: 10}
   dispatcher_heartbeat: 1s
   task_history: 1
-  node: {boot: 0s}  # like the ticks, so that more happens in a minute
+  node: {boot: 0s}  # shortened like the ticks, so that more happens in a minute
   nodes:
     w1: {labels: {disk: ssd}}
     w2: {labels: {disk: ssd}}
@@ -56,7 +57,7 @@ events:
   - {at: 3s, docker: {command: service create --name job --mode replicated-job --replicas 4 --max-concurrent 2 job:1, retry: 1s}}
   - {at: 5s, update: {service: web, image: "web:2"}}
   - {at: 7s, crash: leader, for: 5s}
-  # a short name might be the beginning of another node's id, and that one would be removed
+  # a short name might be a prefix of another node's id, and the wrong node would be removed
   - {at: 10s, join: {node: newcomer, role: worker}}
   - {at: 14s, docker: {command: swarm ca --rotate, retry: 1s}}
   - {at: 16s, drain: w3, for: 5s}
@@ -69,9 +70,9 @@ events:
   - {at: 29s, container: {target: api.1, exit: 0}}
   - {at: 30s, crash: newcomer, for: 2s}
   - {at: 31s, update: {service: web, image: "web:bad"}}
-  - {at: 35s, crash: newcomer}  # what is removed by force goes on with its containers
+  - {at: 35s, crash: newcomer}  # a forcibly removed node would keep its containers running
   - {at: 36s, docker: {command: service rm flaky, retry: 1s}}
   - {at: 38s, docker: {command: node demote m3, retry: 1s}}
 until: 48s
 expect:
-  - raft: {committed_lost: 0}  # the checks by outcome judge everything else
+  - raft: {committed_lost: 0}  # the outcome checks cover everything else

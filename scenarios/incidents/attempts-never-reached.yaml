@@ -1,9 +1,9 @@
 # moby/swarmkit#2936: "max_attempt is failing when window is less than delay"
-# Attempts are counted within the window. If the delay is as long as the window, an attempt has always
-# left it before the next one, and the limit of three is never reached.
+# Restart attempts are counted within the window. If the delay is as long as the window, each attempt has left
+# the window before the next one starts, so the limit of three is never reached.
 simswarm: 1
 name: attempts-never-reached
-title: Three attempts at most, a hundred are made
+title: A task is restarted a hundred times despite max_attempts of 3
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -1,8 +1,8 @@
 # moby/swarmkit#3001: two nodes are ready, but the one without the task refuses connections to the published port
-# The report has this symptom and doesn't name its cause. Here it is a firewall that blocks port 7946. Each node takes the
-# other for dead and forgets its tasks. The managers use port 2377 and see nothing. With a third node that reaches both,
-# gossip would go around the firewall.
-# Way out: open port 7946 for both TCP and UDP.
+# The report describes this symptom but not its cause. Here the cause is a firewall that blocks port 7946.
+# Each node declares the other dead and removes its tasks from service discovery. The managers use port 2377
+# and are unaffected. With a third node that reaches both, gossip would bypass the firewall.
+# Workaround: open port 7946 for both TCP and UDP.
 simswarm: 1
 name: blocked-gossip-port
 title: A firewall blocks the gossip port between two nodes

@@ -1,7 +1,8 @@
 # moby/moby#41364: after the published ports of a service have changed, the new port stays closed
-# With other ports a service gets a second load balancer on each node, with the same virtual IP. That address can't be
-# set while an old task is left, so the new tasks never get into the kernel's table. With start-first that is all of them.
-# Way out: replace the tasks once more, with `docker service update --force`.
+# When its ports change, a service gets a second load balancer on each node, with the same virtual IP. That
+# address can't be assigned while an old task remains, so new tasks are never added to the kernel's table.
+# With start-first, this affects all new tasks.
+# Workaround: replace the tasks once more, with `docker service update --force`.
 simswarm: 1
 name: changed-port-stays-closed
 title: A service moves to another port, which stays closed

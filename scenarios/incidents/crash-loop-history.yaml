@@ -1,9 +1,9 @@
 # moby/moby#35637: "If a service is restarted a lot, dead containers remain more than thousands"
-# A service that dies at once is started again for ever. Each attempt is a task, a container and some
-# entries of the log; the history limit (5) is what keeps them from piling up.
+# A service that exits immediately is restarted indefinitely. Each attempt creates a task, a container and
+# several Raft log entries. The task history limit (5) keeps old tasks from accumulating.
 simswarm: 1
 name: crash-loop-history
-title: A service that can't live is started again and again
+title: A service in a crash loop is restarted indefinitely
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:

@@ -1,9 +1,9 @@
 # moby/moby#32416: "services are getting shut down and not recovered if a network partition occurs"
-# A worker that can't reach a manager keeps its containers, while the managers replace them elsewhere:
-# both run. When it comes back, its own are the surplus and are stopped.
+# A worker that can't reach a manager keeps its containers running, while the managers start replacements
+# elsewhere, so both copies run. When the worker reconnects, its own containers are stopped.
 simswarm: 1
 name: cut-off-worker
-title: One replica is wanted, two run, and each side is sure
+title: Split brain runs two copies of a single-replica service
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

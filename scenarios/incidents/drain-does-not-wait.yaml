@@ -1,10 +1,11 @@
 # docker/docs#9917: "a drain operation has no logic to maintain the configured number of replicas"
-# Everything on a drained node is told to stop at once, and replacements start when they can. With the
-# last free node drained, a service is gone altogether until the images have been pulled elsewhere.
-# Way out: more replicas than nodes that are drained at a time, spread before the maintenance begins.
+# All tasks on a drained node are stopped immediately, without waiting for their replacements. When the last
+# available node is drained, a service is completely down until its image has been pulled elsewhere.
+# Workaround: run more replicas than the number of nodes drained at a time, and spread them before maintenance
+# begins.
 simswarm: 1
 name: drain-does-not-wait
-title: Patching two workers in turn takes the shop off the air
+title: Patching two workers in turn causes an outage
 cluster: {managers: 1, workers: 2, engine: "20.10", nodes: {m1: {labels: {role: control}}}}
 stack:
   services:

@@ -1,7 +1,7 @@
 # moby/moby#34139: draining a node stops its tasks before their replacements run, even with start-first
 # The order of an update doesn't apply to a drain. A service whose only task is on that node refuses requests until another node
 # has pulled the image and started the container.
-# Way out: replicas on other nodes, as `api` has.
+# Workaround: replicas on other nodes, as `api` has.
 simswarm: 1
 name: drain-loses-requests
 title: Draining a node loses requests in spite of start-first

@@ -1,9 +1,10 @@
 # moby/moby#26491: "Start 3 Docker Swarm managers, then kill 2, then create a new 1: you get stuck because the quorum has been lost"
-# No machine can join a swarm that has no majority. `--force-new-cluster` lets the last manager go on
-# alone: services, secrets and nodes are as it knows them. New managers come to it, the dead ones are removed.
+# No node can join a swarm that has lost quorum. `--force-new-cluster` lets the last manager continue alone,
+# with its own copy of the services, secrets and nodes. New managers then join it, and the failed managers are
+# removed.
 simswarm: 1
 name: force-new-cluster
-title: Two of three managers burn down, and the last one goes on alone
+title: Two of three managers are destroyed, and the survivor forces a new cluster
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:

@@ -1,11 +1,12 @@
 # moby/libnetwork#2134: "Adding a recovery mechanism for a split gossip cluster"
-# All managers are stopped, and started a minute later. They said that they leave, so no worker tries to reach
-# them again, and they know only each other: there are two gossip clusters. Every node is ready and every task
-# runs, but requests that enter at a manager are refused. Before that fix the split lasted until the workers were
-# restarted; now each node looks for the managers once a minute. On tables that stay different: moby/moby#47728.
+# All managers are stopped, and started a minute later. They announced that they were leaving, so no worker
+# tries to reconnect to them, and they know only each other: there are two gossip clusters. Every node is
+# ready and every task runs, but requests that enter at a manager are refused. Before that fix, the split
+# lasted until the workers were restarted; now each node tries to rejoin the managers once a minute. For
+# tables that stay inconsistent, see moby/moby#47728.
 simswarm: 1
 name: gossip-split
-title: Two gossip clusters after all managers restart
+title: Gossip split brain after all managers restart
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:

@@ -1,10 +1,10 @@
 # moby/moby#36737: three Elasticsearch tasks never find each other, because `tasks.NAME` lists only healthy containers
 # Each container looks for its peers under `tasks.elastic`, and its health check succeeds only when it has joined them. Swarm puts a
 # task into DNS only when it is healthy, so all three wait for each other.
-# Way out: a health check that succeeds before the cluster has formed, as `lenient` has.
+# Workaround: a health check that succeeds before the cluster has formed, as `lenient` has.
 simswarm: 1
 name: healthy-only-together
-title: A cluster waits for its health check, which waits for the cluster
+title: Deadlock between a health check and DNS-based peer discovery
 until: 60s
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:

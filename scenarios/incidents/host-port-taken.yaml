@@ -1,9 +1,10 @@
 # moby/moby#36934: "host-mode port already in use on 1 node"
-# A port published in host mode can be had once a node. start-first wants the new task beside the old
-# one, on a node where the port is free: with one replica a node there is none.
+# A port published in host mode can be bound only once per node. start-first starts the new task while the old
+# one is still running, so it needs a node where the port is free. With one replica on every node, there is no
+# such node.
 simswarm: 1
 name: host-port-taken
-title: The new version waits for the old one's port
+title: A start-first update waits for a host port that the old task holds
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -1,7 +1,7 @@
 # moby/moby#31208: idle connections over an overlay network break after 15 minutes
-# The load balancer behind a virtual IP (IPVS) forgets a connection after 900 idle seconds and tells neither end. The next
-# query on a pooled connection to the database gets a reset.
-# Way out: `endpoint_mode: dnsrr`, which has no load balancer, or keep-alive packets more often than that.
+# The load balancer behind a virtual IP (IPVS) drops a connection after 900 idle seconds without notifying
+# either end. The next query on a pooled database connection gets a reset.
+# Workaround: `endpoint_mode: dnsrr`, which has no load balancer, or keep-alive packets at a shorter interval.
 simswarm: 1
 name: idle-connections-break
 title: A pooled connection breaks after 15 idle minutes

@@ -1,12 +1,12 @@
 # moby/moby#53632: "jobs orchestrator is not stopped on demotion, so replicated jobs run once per ex-leader"
-# The loop that looks after jobs is the only one that a manager doesn't stop when it loses the lead. Who
-# leads for the second time has two, and a backup that was to run once runs twice, side by side. When
-# both are complete, that is one more than wanted, and the difference of two unsigned numbers is enormous
-# (moby/moby#42742): it begins again, for ever.
-# Way out: restart the daemon of a manager that has lost the lead.
+# The jobs orchestrator is the only control loop that a manager doesn't stop when it loses leadership. A
+# manager that becomes leader a second time runs two of them, so a backup that should run once runs twice,
+# concurrently. When both tasks complete, there is one more completion than desired, and an unsigned
+# subtraction underflows (moby/moby#42742): the job is rerun indefinitely.
+# Workaround: restart the daemon of a manager that has lost leadership.
 simswarm: 1
 name: jobs-run-again
-title: A backup runs twice, because its manager leads for the second time
+title: A backup job runs twice after a manager is re-elected leader
 cluster: {managers: 3, workers: 2, engine: "29"}
 images: {"backup:1": {pull: 1s, exit: {after: 30s, code: 0}}}
 events:

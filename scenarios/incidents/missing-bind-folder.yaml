@@ -1,10 +1,11 @@
 # moby/moby#26485: a service with a wrong bind mount fills dockerd's log and the disk
-# Swarm accepts the service, and doesn't create the folder. The node rejects each task because the source doesn't exist, and the manager
-# replaces it, without end. Logs aren't simulated; the rejected tasks are.
-# Way out: create the folder and constrain the service to its node. `max_attempts` at least ends the loop.
+# Swarm accepts the service, but doesn't create the directory. The node rejects each task because the source
+# doesn't exist, and the manager replaces it, indefinitely. Logs aren't simulated; the rejected tasks are.
+# Workaround: create the directory and constrain the service to its node. `max_attempts` at least ends the
+# loop.
 simswarm: 1
 name: missing-bind-folder
-title: Tasks are rejected for ever because a folder is missing
+title: Tasks are rejected indefinitely because a bind mount's directory is missing
 until: 2m
 cluster:
   managers: 1

@@ -1,9 +1,9 @@
 # moby/moby#24103: "automatically re-balance tasks when a new node joins"
-# Swarm never moves a healthy task. A worker that was away comes back empty and stays empty, until
-# something makes new tasks: a forced update, or scaling.
+# Swarm never moves a healthy task. A worker that recovers from an outage has no tasks until new ones are
+# created, for example by a forced update or by scaling.
 simswarm: 1
 name: no-rebalance
-title: A worker that was away comes back and stays idle
+title: A recovered worker stays idle because Swarm doesn't rebalance
 cluster: {managers: 1, workers: 3, engine: "20.10"}
 stack:
   services:

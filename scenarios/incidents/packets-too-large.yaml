@@ -1,10 +1,10 @@
 # moby/libnetwork#2661: "Overlay network broken when outside network mtu is smaller than default"
-# An overlay assumes that links carry packets of 1,500 bytes. A VPN such as WireGuard carries 1,420. Health checks and small
-# answers pass; every answer that fills a packet hangs.
-# Way out: create the network with the link's MTU, as `narrow` is.
+# An overlay network assumes an MTU of 1,500 bytes. A VPN such as WireGuard has 1,420. Health checks and small
+# responses get through, but every response that fills a packet hangs.
+# Workaround: create the network with the link's MTU, like the network `narrow`.
 simswarm: 1
 name: packets-too-large
-title: Over a VPN small answers arrive and large ones hang
+title: Over a VPN with a low MTU, small responses arrive and large ones hang
 begin: converged
 cluster: {managers: 1, workers: 1, engine: "20.10"}
 stack:

@@ -1,7 +1,7 @@
 # traefik/traefik#1480: "Gateway Timeout" during a rolling update, although one of two tasks always runs
 # Traefik sends requests to the tasks' own addresses, and asks the managers for the list of tasks every 15 s. Until it asks again, it
 # keeps using the address of a task that has stopped.
-# Way out: let Traefik use the service's virtual IP (today the label `lbswarm`), together with a health check.
+# Workaround: let Traefik use the service's virtual IP (today the label `lbswarm`), together with a health check.
 simswarm: 1
 name: proxy-polls-too-late
 title: Traefik sends requests to tasks that have stopped

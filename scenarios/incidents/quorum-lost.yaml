@@ -1,9 +1,9 @@
 # moby/moby#41250: "As soon as two of the three nodes are offline, the ability to manage the swarm is removed"
-# What runs goes on running, without anybody who looks after it: a container that dies stays dead, a
-# command waits and is refused. With one of the two managers back, all of it is made up for.
+# Running containers keep running, but are no longer orchestrated: a container that exits is not replaced, and
+# commands block and then fail. Once one of the two managers is back, the swarm catches up.
 simswarm: 1
 name: quorum-lost
-title: Two of three managers are gone, and nobody decides any more
+title: Quorum is lost when two of three managers fail
 cluster: {managers: 3, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -1,9 +1,10 @@
 # moby/moby#37972: "automatic rollback does not work - good container gets killed, service down"
-# Two replicas, a broken version, failure_action rollback and a delay: while the first slot still fails,
-# the rollback has to replace it, and a service that was to be safe has half its capacity all the time.
+# The service has two replicas, a delay and `failure_action: rollback`, and is updated to a broken version.
+# The first slot keeps failing until the rollback replaces it, so the service runs at half capacity for the
+# whole time.
 simswarm: 1
 name: rollback-takes-a-good-one
-title: The automatic rollback is no guarantee of capacity
+title: Automatic rollback doesn't guarantee capacity
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -1,7 +1,8 @@
 # hashicorp/consul#1212: "Node health flapping - EC2"
-# Gossip to and from w1 takes seconds, as on an overloaded host. Its probes time out, so it suspects healthy nodes.
-# With Lifeguard a suspicion that nobody confirms lasts 24 s, which is enough to refute it. Compare with
-# `slow-node-without-lifeguard`. The others do declare w1 dead, so for a while their answers to it find no way back.
+# Gossip to and from w1 takes seconds, as on an overloaded host. Its probes time out, so it suspects healthy
+# nodes. With Lifeguard, an unconfirmed suspicion lasts 24 s, which is long enough to refute it. Compare with
+# `slow-node-without-lifeguard`. The other nodes do declare w1 dead, so for a while their responses can't be
+# routed back to it.
 simswarm: 1
 name: slow-node
 title: With Lifeguard a slow node declares no healthy node dead

@@ -1,9 +1,9 @@
 # moby/moby#26498: "kills the task when the image has HEALTHCHECK and it takes more than 25 seconds to start"
-# A task that is unhealthy before it was ever healthy has failed. Without a start period, three checks
-# are all the time there is, and a database that needs a minute for its migrations is killed each time.
+# A task fails if it becomes unhealthy before it was ever healthy. Without a start period, it has only three
+# checks in which to start, so a database that needs a minute for its migrations is killed every time.
 simswarm: 1
 name: slow-starter
-title: Killed by the health check that should protect it
+title: A slow-starting container is killed by its own health check
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -1,10 +1,10 @@
 # moby/moby#36797: after a task was killed, "the DNS is keeping the address on a container that isn't running anymore"
 # The report doesn't say why; this is one way to get there. Gossip repeats a change for about a second. A node that
 # misses it keeps the dead address until its tables are next synced with another node's, up to 30 s later.
-# Way out: clients that try the other addresses of a name.
+# Workaround: clients that try the other addresses of a name.
 simswarm: 1
 name: stale-dns-entry
-title: A node misses the end of a container and keeps its address
+title: A node misses a container's exit and keeps a stale DNS entry
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

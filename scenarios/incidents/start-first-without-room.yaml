@@ -1,9 +1,9 @@
 # moby/moby#40797: "max-replicas-per-node not compatible with start-first"
-# start-first needs room for one task more than there are replicas. Where a limit per node leaves none,
-# the new task is pending and the old one waits for it: the update neither fails nor ends.
+# start-first needs capacity for one task more than the number of replicas. If the per-node limit leaves none,
+# the new task stays pending and the old task waits for it: the update neither fails nor completes.
 simswarm: 1
 name: start-first-without-room
-title: An update that waits for a place it holds itself
+title: A start-first update deadlocks on the limit of replicas per node
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

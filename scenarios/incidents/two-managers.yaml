@@ -1,9 +1,9 @@
-# moby/moby#34384 and docker's advice of odd numbers: two managers need both of them.
-# The second manager doesn't help against a failure: it doubles the chance of one. With one of two
-# gone there is no majority, exactly as with the only one gone.
+# moby/moby#34384 and Docker's advice to use an odd number of managers: a quorum of two needs both.
+# A second manager adds no fault tolerance, and doubles the probability of a failure. Losing one of two
+# managers loses quorum, exactly like losing the only manager.
 simswarm: 1
 name: two-managers
-title: A second manager makes the swarm less reliable
+title: With two managers, each is a single point of failure
 cluster: {managers: 2, workers: 2, engine: "20.10"}
 stack:
   services:

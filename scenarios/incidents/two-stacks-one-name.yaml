@@ -1,7 +1,7 @@
 # moby/moby#37348: two stacks on one network have a service of the same name, and the name resolves to both
 # A service's short name is an alias on each of its networks, and a stack's own service isn't preferred. So a container reaches its
 # own stack's `db` or the other's, at random. Here the other one is slow, so that its share of the requests shows.
-# Way out: names that are unique on the network, such as the full name `one_db`.
+# Workaround: names that are unique on the network, such as the full name `one_db`.
 simswarm: 1
 name: two-stacks-one-name
 title: An application talks to the database of another stack

@@ -1,10 +1,11 @@
 # moby/moby#31174: an update breaks a request in progress, although nginx stops gracefully
-# The client gets no result, and Swarm kills the container with exit code 137 when its time to stop is over. The report is of 2017, when
-# Swarm also cut a stopping task's connections at once. That is mended, but a request that outlasts the grace period of 10 s still dies.
-# Way out: a `stop_grace_period` that is longer than the longest request, as `patient` has.
+# The client gets no response, and Swarm kills the container with exit code 137 when its grace period expires.
+# The report dates from 2017, when Swarm also closed a stopping task's connections immediately. That has been
+# fixed, but a request that outlasts the grace period of 10 s still fails.
+# Workaround: a `stop_grace_period` that is longer than the longest request, as `patient` has.
 simswarm: 1
 name: update-breaks-long-requests
-title: A graceful server is killed before it has answered
+title: A server is killed during graceful shutdown, before it has responded
 begin: converged
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:

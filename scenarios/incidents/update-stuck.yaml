@@ -1,6 +1,7 @@
 # moby/moby#32158: "Swarm replica goes in restart loop when it cannot retrieve image after service update"
-# By default an update that fails is paused, not undone: the slot that was updated first goes on asking
-# for an image that doesn't exist, the others keep the old version. Nothing ends this but a person.
+# By default, a failed update is paused, not rolled back. The slot that was updated first keeps trying to pull
+# an image that doesn't exist, and the other slots keep the old version. This continues until an operator
+# intervenes.
 simswarm: 1
 name: update-stuck
 title: A typo in the tag leaves an update half done

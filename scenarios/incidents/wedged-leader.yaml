@@ -1,10 +1,11 @@
 # moby/swarmkit#1658: a leader that can't write any more still sends heartbeats, so nobody replaces it
-# Here a tunnel between two sites passes small packets only: heartbeats arrive, changes don't. Commands
-# time out for half a minute. Then the leader notices that its store stands still, and hands over to a
-# manager that has all of its log and better ways to the others. What had timed out is done after all.
+# Here a tunnel between two sites passes only small packets: heartbeats arrive, but log entries don't.
+# Commands time out for half a minute. The leader then detects that its store is stalled, and transfers
+# leadership to a manager that has its complete log and better connectivity. The commands that had timed out
+# are then applied after all.
 simswarm: 1
 name: wedged-leader
-title: The leader is alive, and nothing that it writes gets through
+title: The leader sends heartbeats, but can't replicate its writes
 cluster: {managers: 5, workers: 2, engine: "20.10"}
 stack:
   services:

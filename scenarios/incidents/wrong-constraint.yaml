@@ -1,9 +1,9 @@
-# moby/moby#30916: the label was set as `node.labels.db=mysql`, so its name is `node.labels.db`, and the
-# constraint `node.labels.db == mysql` asks for a label `db`. Nothing says so: the tasks are pending, and
-# the reason stands only in `docker service ps --no-trunc` (moby/moby#33807).
+# moby/moby#30916: the label was set as `node.labels.db=mysql`, so its name is `node.labels.db`, but the
+# constraint `node.labels.db == mysql` requires a label named `db`. No error is reported: the tasks stay
+# pending, and the reason appears only in `docker service ps --no-trunc` (moby/moby#33807).
 simswarm: 1
 name: wrong-constraint
-title: The label is there and no node has it
+title: A misnamed node label leaves a constraint unsatisfiable
 cluster: {managers: 1, workers: 3, engine: "20.10"}
 stack:
   services:

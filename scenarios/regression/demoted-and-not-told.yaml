@@ -1,6 +1,6 @@
 simswarm: 1
 name: demoted-and-not-told
-title: Two managers are demoted, and the last one freezes before they hear of it; they must not get new seats
+title: Two managers are demoted, and the last one freezes before they are notified; they must not rejoin the Raft group
 cluster: {managers: 3, workers: 2}
 events:
   - {at: 300ms, demote: m3}

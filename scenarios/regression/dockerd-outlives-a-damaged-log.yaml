@@ -1,6 +1,6 @@
 simswarm: 1
 name: dockerd-outlives-a-damaged-log
-title: "dockerd starts although the Raft log is damaged; it is no manager, and can leave (moby/swarmkit#3188)"
+title: "dockerd starts despite a damaged Raft log; it is not a manager, and can leave (moby/swarmkit#3188)"
 cluster: {managers: 1, workers: 0}
 events:
   - {at: 5s, disk: {target: m1, corrupt: 50%}}

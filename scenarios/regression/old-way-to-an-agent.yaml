@@ -1,6 +1,6 @@
 simswarm: 1
 name: old-way-to-an-agent
-title: A worker comes back by another manager, and what it sent by the first one comes last
+title: A worker reconnects through another manager, and a message sent through the first manager arrives last
 seed: 225
 cluster: {managers: 3, workers: 2}
 events:

@@ -1,6 +1,6 @@
 simswarm: 1
 name: overtaken-registration
-title: An agent's older request for a session comes last, and it gets its tasks all the same
+title: An agent's older session request arrives last, and the agent still receives its tasks
 seed: 141
 cluster: {managers: 3, workers: 2}
 events:

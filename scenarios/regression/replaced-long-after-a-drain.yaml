@@ -1,6 +1,6 @@
 simswarm: 1
 name: replaced-long-after-a-drain
-title: A task whose restart is delayed is replaced long after its node was drained, and no update has done it
+title: A task with a restart delay is replaced long after its node was drained, without any update
 seed: 1000022
 until: 35s170ms
 stack:

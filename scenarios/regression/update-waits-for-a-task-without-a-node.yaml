@@ -1,6 +1,6 @@
 simswarm: 1
 name: update-waits-for-a-task-without-a-node
-title: An update waits for a task that had no node yet, whose later node goes down
+title: An update waits for an unassigned task, and the node that the task is later assigned to goes down
 # Swarm watches only the node that the old task had when the wait began. The invariant "delayed
 # tasks are started" used to expect the start as soon as the later node was down.
 cluster: {managers: 1, workers: 2}

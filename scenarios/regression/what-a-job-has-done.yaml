@@ -1,6 +1,6 @@
 simswarm: 1
 name: what-a-job-has-done
-title: A job is run again while a task of its first run is lost with its node, and what it has done still counts
+title: A job is rerun while a task of its first run is lost with its node, and its completed work still counts
 seed: 1
 cluster: {managers: 1, workers: 1, task_history: 1}
 images: {"job:1": {exit: {after: 2s}}}

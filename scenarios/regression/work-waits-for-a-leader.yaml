@@ -1,9 +1,9 @@
 simswarm: 1
 name: work-waits-for-a-leader
-title: Tasks that fitted a node when its leader died have not waited in vain
+title: Schedulable tasks that stay pending during a leader failover are not reported as stuck
 seed: 3132
 cluster: {managers: 3, workers: 2}
-# The commands are meant to be under way when m2 crashes, so their clients get no response.
+# The commands are meant to be in progress when m2 crashes, so their clients get no response.
 events:
   - {at: 1us, partition: [[m1]]}
   - {at: 2us, drain: m1, may_fail: true}

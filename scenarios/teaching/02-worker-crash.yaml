@@ -14,5 +14,5 @@ expect:
   - {name: no election is needed, raft: {leader_changes: 0}}
   - {name: nothing moves back, at_end: "nodes.w3.tasks == 0"}
 look_for: >-
-  The worker is missed only after three heartbeats (9 to 16.6 s), then its tasks are replaced at once, but
-  each replacement waits for the restart delay of 5 s.
+  The failure is detected only after three missed heartbeats (9 to 16.6 s). The worker's tasks are then
+  replaced immediately, but each replacement waits for the restart delay of 5 s.

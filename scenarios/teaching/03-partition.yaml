@@ -1,7 +1,8 @@
 simswarm: 1
 name: partition
-title: The old leader is cut off with the minority
-question: Two of five managers are cut off together with the old leader. Who may still decide?
+title: A partition leaves the old leader in the minority
+question: >-
+  Two of five managers, including the leader, are partitioned from the rest. Can that cause a split brain?
 stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 4, nodes: {w3: {labels: {disk: ssd}}}}
 events:
@@ -15,6 +16,6 @@ expect:
   - {always: "raft.leaders_in_same_term <= 1"}
   - {name: nothing committed is lost, raft: {committed_lost: 0}}
 look_for: >-
-  The minority's leader steps down and its clients are refused; the majority elects its own and goes on; when
-  the network heals there is one truth again - after one more election, as Swarm has no pre-vote and the
-  minority comes back with a higher term.
+  No. The leader in the minority steps down and its clients' requests fail, while the majority elects a new
+  leader and continues. When the network heals, all managers agree again. That takes one more election,
+  because Swarm has no pre-vote and the minority returns with a higher term.

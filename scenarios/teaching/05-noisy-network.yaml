@@ -1,7 +1,7 @@
 simswarm: 1
 name: noisy-network
-title: Does the swarm stay calm on a bad network?
-question: Does a swarm stay calm when every link loses and delays messages for three minutes?
+title: The swarm stays stable on a lossy network
+question: Does a swarm stay stable when every link loses and delays messages for three minutes?
 stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 10, nodes: {w1: {labels: {disk: ssd}}}}
 events:
@@ -14,5 +14,5 @@ expect:
   - {name: calm afterwards, converged: {after: noise + 3m, within: 60s}}
   - {name: web stays up, availability: {service: web, min: 60%, max_downtime: 0s, during: noise}}
 look_for: >-
-  Heartbeats are retried by the streams below them, so loss becomes delay; with Swarm's long time-outs that
-  costs no election. Compare `--set events.noise.link.loss=40%`.
+  The underlying streams retransmit lost heartbeats, so packet loss turns into delay. With Swarm's long
+  timeouts, that causes no election. Compare `--set events.noise.link.loss=40%`.

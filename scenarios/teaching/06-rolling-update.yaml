@@ -1,6 +1,6 @@
 simswarm: 1
 name: rolling-update
-title: A bad image is rolled back and nobody notices
+title: A bad image is rolled back without downtime
 question: What happens when the new version never becomes healthy?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}}}
@@ -18,5 +18,5 @@ expect:
   - {running: {service: web, at_least: 5, during: good..end}}
   - {running: {service: web, exactly: 6, image: shop/web:2, during: end}}
 look_for: >-
-  Two tasks at a time, new before old (order: start-first); the first failure rolls the update back
-  (failure_action: rollback), and nobody was without the service.
+  Two tasks are updated at a time, and new tasks start before old ones stop (order: start-first). The first
+  failure rolls the update back (failure_action: rollback), and the service stays available throughout.

@@ -1,6 +1,6 @@
 simswarm: 1
 name: global-service
-title: One task on every node, and none twice
+title: A global service runs exactly one task per node
 question: What is a global service, and what does draining or losing a node do to it?
 cluster: {managers: 1, workers: 4}
 stack:
@@ -17,5 +17,5 @@ expect:
   - {name: nobody stands in, always: "services.agent.max_per_node <= 1", during: 5s..end}
   - {name: whole in the end, converged: {after: dark + 60s, within: 40s}}
 look_for: >-
-  One task on every node that will have it, managers too; a drained node loses its task and gets a new one
-  when it is active again; a node that is down is not replaced anywhere else.
+  A global service runs one task on every eligible node, including managers. A drained node loses its task,
+  and gets a new one when it is active again. The task of a node that is down is not replaced elsewhere.

@@ -1,7 +1,7 @@
 simswarm: 1
 name: jobs
-title: Six reports, and one worker that keeps everybody waiting
-question: How does a swarm run something to its end, rather than for ever?
+title: A job with six tasks is held up by one failed worker
+question: How does a swarm run a task to completion, rather than indefinitely?
 cluster: {managers: 1, workers: 3}
 stack:
   services:
@@ -16,5 +16,5 @@ expect:
   - {name: and are done again, eventually: "services.report.completed == 6", after: dark + 90s, within: 60s}
   - {name: never one too many, always: "services.report.completed <= 6", during: 1s..end}
 look_for: >-
-  Six tasks run until each has completed, and none is started again. One that fails is tried again. Those of a
-  worker that lost power are waited for, however long, not done elsewhere.
+  Six tasks run to completion, and completed tasks are not restarted. A task that fails is retried. Tasks on a
+  worker that lost power are not rescheduled: the job waits for them indefinitely.

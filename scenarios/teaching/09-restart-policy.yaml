@@ -1,7 +1,7 @@
 simswarm: 1
 name: restart-policy
-title: Four containers die, and each is treated otherwise
-question: What happens to a container that dies, and how often?
+title: Four containers exit under four different restart policies
+question: When is a container that exits restarted, and how often?
 cluster: {managers: 1, workers: 3}
 stack:
   services:
@@ -17,6 +17,6 @@ expect:
   - {name: not once more, always: "services.never.tasks == 0", during: 20s..end}
   - {name: once and three times more, at_end: "services.thrice.tasks == 0 && services.thrice.failed == 4"}
 look_for: >-
-  The condition any (the default) starts it again for ever, after 5 s; on-failure accepts an end with code 0;
-  none leaves it; max_attempts gives up. A service that gives up stays at 0 replicas until somebody does
-  something.
+  The condition `any` (the default) always restarts it, after 5 s. `on-failure` doesn't restart it after exit
+  code 0, `none` never restarts it, and `max_attempts` limits the restarts. A service that is no longer
+  restarted stays at 0 replicas until an operator intervenes.

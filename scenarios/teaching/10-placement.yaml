@@ -1,7 +1,7 @@
 simswarm: 1
 name: placement
-title: Must, should, and what is left
-question: Who decides where a task runs?
+title: Placement constraints, preferences and reservations
+question: What determines where a task runs?
 cluster: {managers: 1, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}, w4: {labels: {disk: ssd}}}}
 stack:
   services:
@@ -20,5 +20,6 @@ expect:
   - {name: too big for anybody, always: "services.huge.pending == 1", during: 2s..30s}
   - {name: small enough, running: {service: huge, exactly: 1, after: modest, within: 15s}}
 look_for: >-
-  Constraints say where it may run; preferences spread it over zones; what is left goes to the node with the
-  fewest tasks of the service. A reservation that fits nowhere waits, and says why.
+  Constraints restrict the eligible nodes, and preferences spread tasks over zones. Among the remaining nodes,
+  the one with the fewest tasks of the service is chosen. A task whose reservation fits on no node stays
+  pending, and its status gives the reason.

@@ -1,7 +1,7 @@
 simswarm: 1
 name: no-managers
-title: All managers are off for five minutes
-question: What still works while no manager does?
+title: All managers are down for five minutes
+question: What still works while all managers are down?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 4, nodes: {m1: {}, w1: {labels: {disk: ssd}}}}
 events:
@@ -13,5 +13,5 @@ expect:
   - {name: the same tasks go on, always: "services.web.failed == 0", during: dark..end}
   - {name: all is known again, converged: {after: dark + 5m, within: 60s}}
 look_for: >-
-  Every container runs on, and nobody misses the managers until something has to change. When they are back
-  the workers register again, and nothing is restarted.
+  Every container keeps running, because managers are needed only for changes. When the managers are back, the
+  workers register again, and nothing is restarted.

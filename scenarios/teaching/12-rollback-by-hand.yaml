@@ -1,7 +1,7 @@
 simswarm: 1
 name: rollback-by-hand
-title: Back, and by mistake forward again
-question: The new version starts, is healthy, and is wrong. How does one get back?
+title: A second manual rollback restores the bad version
+question: The new version starts and is healthy, but has a bug. How do you roll it back?
 cluster: {managers: 3, workers: 3}
 stack:
   services:
@@ -15,5 +15,5 @@ expect:
   - {name: back at once, running: {service: shop, exactly: 4, image: "shop:1", after: back, within: 15s}}
   - {name: twice back is forward, running: {service: shop, exactly: 4, image: "shop:2", after: again, within: 15s}}
 look_for: >-
-  A rollback is an update to the previous spec, with its own pace; rolling back twice is going forward again,
-  as there is only one previous spec.
+  A rollback is an update to the previous spec, with its own parallelism and delay. Swarm keeps only one
+  previous spec, so a second rollback returns to the new version.

@@ -1,9 +1,8 @@
 simswarm: 1
 name: random-faults
-title: Anything may break, but never the majority
+title: Random fault injection that preserves quorum
 question: >-
-  Does a service survive two minutes in which anything may break, as long as a majority of the managers stays
-  whole?
+  Does a service survive two minutes of random faults, as long as a majority of the managers stays healthy?
 stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}}}
 nemesis:
@@ -18,5 +17,5 @@ expect:
   - {name: nothing committed is lost, raft: {committed_lost: 0}}
 sweep: {seeds: 1..200, measure: [converged, leader_changes]}
 look_for: >-
-  Every fault is drawn from the seed, a few kinds in each run; afterwards the swarm recovers by itself. Try
-  `--seed 2`, then `simswarm sweep` for all of them, then `--set nemesis.keep_quorum=false`.
+  The seed determines every fault, and each run uses a few kinds of fault. Afterwards the swarm recovers
+  automatically. Try `--seed 2`, then `simswarm sweep` for many seeds, then `--set nemesis.keep_quorum=false`.

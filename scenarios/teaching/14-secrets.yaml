@@ -1,7 +1,7 @@
 simswarm: 1
 name: secrets
-title: A password changes hands
-question: Who knows the password, and how is it changed while everybody works?
+title: Rotating a database password
+question: Which nodes receive the password, and how is it rotated without downtime?
 cluster: {managers: 3, workers: 4, nodes: {w1: {labels: {disk: ssd}}, w2: {labels: {disk: ssd}}}}
 images: {"postgres:16": {healthy: 2s}}
 stack:
@@ -26,6 +26,6 @@ expect:
   - {name: nobody waits for the change, availability: {service: db, min: 100%, during: exchange..end}}
   - {name: no worker knows the old one any more, exposure: {secret: password-1, only: managers, during: gone..end}}
 look_for: >-
-  Only nodes that run the database are handed its secret, and they give it back with their last task. A secret
-  never changes: there is a second one, and an update that exchanges them, new tasks first. What did a stolen
-  worker ever know? `simswarm plot last --kind exposure`
+  Only nodes that run the database receive its secret, and they delete it with their last task. Secrets are
+  immutable: rotation creates a second secret, and a start-first update switches to it. To see which secrets a
+  stolen worker ever held, run `simswarm plot last --kind exposure`.

@@ -1,7 +1,7 @@
 simswarm: 1
 name: first-swarm
-title: Five machines become a swarm, and one comes with the token of another
-question: How do machines become a swarm, and who may come in?
+title: Five machines form a swarm, and one presents another swarm's token
+question: How do machines form a swarm, and which machines may join?
 cluster: {managers: 3, workers: 3, formed: false}
 events:
   - {at: 1s, id: init, docker: --host m1 swarm init}
@@ -19,7 +19,7 @@ expect:
   - {name: a stranger stays outside, never: nodes.w3.status == 'ready'}
   - {name: three managers, at_end: raft.members == 3}
 look_for: >-
-  The first machine makes the root certificate and two tokens (`simswarm trace last --kind call` has what
-  docker printed); each other one shows a token, gets a certificate of its own, and only then a vote or tasks.
-  A token names the root too, so w3, whose token is another swarm's, doesn't even ask: it can't be lured into
-  a swarm that is not its own.
+  The first machine creates the root certificate and two join tokens (`simswarm trace last --kind call` shows
+  docker's output). Every other machine presents a token and receives its own certificate, and only then can
+  it vote or run tasks. A token also identifies the root certificate, so w3, whose token is from another
+  swarm, doesn't even request a certificate: it can't be tricked into joining the wrong swarm.

@@ -15,6 +15,6 @@ expect:
   - {name: m1 is a manager again, eventually: "raft.members == 3", after: promote-m1, within: 30s}
   - {name: everything runs in the end, converged: {after: promote-m1, within: 60s}}
 look_for: >-
-  Drain, wait until the node is empty, reboot, activate, and only then the next one: that is what `patch` does.
-  A manager is demoted first, so that the others remain a majority without it. Draining doesn't wait for
-  replacements, so a service runs with a task less for a moment.
+  Drain the node, wait until it is empty, reboot it, activate it, and only then move on to the next node. The
+  `patch` action does this. A manager is demoted first, so that the others keep quorum without it. Draining
+  doesn't wait for replacements, so a service briefly runs with one task fewer.

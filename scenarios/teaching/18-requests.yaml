@@ -1,7 +1,7 @@
 simswarm: 1
 name: requests
-title: Which requests an update and a crash lose
-question: Does a customer notice when a service is updated, and when one of its nodes dies?
+title: Failed requests during an update and a node crash
+question: Do clients notice when a service is updated, or when one of its nodes crashes?
 begin: converged
 cluster: {managers: 3, workers: 3}
 stack:

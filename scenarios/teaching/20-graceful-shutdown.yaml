@@ -1,6 +1,6 @@
 simswarm: 1
 name: graceful-shutdown
-title: Three servers get SIGTERM while they work on requests
+title: Three servers receive SIGTERM with requests in progress
 question: What happens to a request in progress when an update stops its container?
 begin: converged
 cluster: {managers: 1, workers: 2}
@@ -15,7 +15,7 @@ stack:
     graceful: {<<: *server, image: "graceful:1", ports: ["8083:80"], stop_grace_period: 10s}
 images:
   abrupt:1: {sigterm: drop}      # exits at once
-  graceful:1: {sigterm: finish}  # first answers its open requests
+  graceful:1: {sigterm: finish}  # finishes its open requests first
 applications:
   abrupt: {takes: 8s}
   hurried: {takes: 8s}
@@ -33,6 +33,6 @@ expect:
   - {name: SIGKILL after 3 s loses fewer, at_end: flows.hurried.failed_requests >= 5 && flows.hurried.failed_requests <= 16}
   - {name: finishing in time loses none, availability: {flow: graceful, failed_requests: 0, during: 0s..third + 20s}}
 look_for: >-
-  Swarm takes a task out of the load balancers, waits 2 s, and sends SIGTERM. Requests take 8 s here, so many are
-  still open then. They are answered only if the server finishes them before it exits, and if `stop_grace_period`
-  gives it the time: after that it gets SIGKILL.
+  Swarm removes a task from the load balancers, waits 2 s, and sends SIGTERM. Requests take 8 s here, so many
+  are still in progress. They succeed only if the server finishes them before it exits, and if
+  `stop_grace_period` is long enough. When that period expires, the server gets SIGKILL.

@@ -1,7 +1,7 @@
 simswarm: 1
 name: blue-green
-title: A release beside the old one, and the way back
-question: Can you switch customers to a new version, and back again, without losing a request?
+title: Blue-green deployment and rollback
+question: Can you switch clients to a new version, and back again, without losing a request?
 begin: converged
 cluster: {managers: 1, workers: 2}
 stack:
@@ -10,7 +10,7 @@ stack:
     blue: {image: "shop/web:1", deploy: {replicas: 2, labels: {live: "true"}}}
     green: {image: "shop/web:2", deploy: {replicas: 2, labels: {live: "false"}}}
 applications:
-  proxy: {resolve: 15s}  # it asks the managers for services and tasks every 15 s
+  proxy: {resolve: 15s}  # polls the managers for services and tasks every 15 s
 traffic:
   - {name: customers, to: labels.live==true, through: proxy, rate: 10/s}
 events:
@@ -27,6 +27,7 @@ expect:
   - {name: removing blue at once does, eventually: flows.customers.failed_requests > 10, after: hasty, within: 15s}
   - {name: until the next poll, availability: {flow: customers, failed_requests: 0, during: hasty + 15s..hasty + 25s}}
 look_for: >-
-  A label says which service is live. Changing it restarts no task, and the way back is the same change, because the
-  old version still runs. The proxy follows only at its next poll, up to 15 s later. That loses nothing while both
-  versions run. The third switch removes blue before the proxy has polled, and customers get errors until it does.
+  A label selects the live service. Changing it restarts no task, and rolling back is the same change, because
+  the old version still runs. The proxy sees the change only at its next poll, up to 15 s later. No requests
+  are lost while both versions run. The third switch removes blue before the proxy has polled, and clients get
+  errors until it does.

@@ -1,4 +1,4 @@
-# A stack as many are written. `simswarm audit` shows what goes wrong with it.
+# A typical stack file. `simswarm audit` shows what goes wrong with it.
 version: "3.9"
 services:
   proxy:

@@ -1,4 +1,4 @@
-"""Questions about a stack that take more than one run to answer.
+"""Analyses of a stack or scenario that need several simulation runs.
 
 `audit` finds the weaknesses of a stack and tests fixes, `plan` previews a deploy, and `sweep` runs
 a scenario over many seeds and parameter values.

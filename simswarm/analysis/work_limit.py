@@ -22,7 +22,7 @@ def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -
         max_time: The limit for its simulated time, in nanoseconds.
 
     Raises:
-        WorkLimitExceeded: It has used up its steps or its time.
+        WorkLimitExceeded: The run has exceeded its step limit or its time limit.
     """
     world = runner.world
     # Both the length of rolling maintenance and the steps per second grow with the nodes.
@@ -41,6 +41,6 @@ def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -
 def describe_time_limit(max_time: Duration) -> str:
     """Return the message for a run that needs more than `max_time` nanoseconds."""
     return (
-        f"it needs more than the limit of {format_duration(max_time)} of simulated time; "
+        f"the run exceeds the limit of {format_duration(max_time)} of simulated time; "
         "look for a long delay, monitor, health check or stop_grace_period"
     )

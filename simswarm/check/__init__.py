@@ -1,7 +1,9 @@
-"""Invariants: rules that must hold at every moment of a run, checked by independent observers.
+"""Invariants: safety properties that independent observers check at every step of a run.
 
-`raft` has those of consensus, `swarm` those of tasks, nodes and trust, `gossip` those of gossip.
-`history` checks clients' operations for linearizability. `invariant` is the base class, and
-`monitor` connects all invariants with a world. Checkers read state and never change it.
-Not here: what a scenario expects (`runner/expectations`).
+`raft` contains the invariants of consensus, `swarm` those of tasks, nodes and certificates, and
+`gossip` those of the gossip protocol. `history` checks client operations for linearizability.
+`invariant` defines the base class, and `monitor` connects all invariants to a world. Checkers read
+state and never modify it.
+
+The expectations of a scenario are evaluated in `runner/expectations`.
 """

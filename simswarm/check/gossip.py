@@ -1,11 +1,11 @@
-"""Checks each step of gossiping nodes against the rules of SWIM, Lifeguard and NetworkDB.
+"""Checks each step of the gossip protocol against the rules of SWIM, Lifeguard and NetworkDB.
 
-The checks compare a node's members and entries before and after a step with the received message.
-They hold under any fault, and allow Docker's deviations from the papers
-(`docs/explanation/gossip.md`). Their cost grows with the tables, so only the first `FOLLOWED` nodes
-are checked.
+The checks compare a node's member list and table entries before and after a step with the message
+that it received. The invariants hold under any fault, and allow for Docker's deviations from the
+papers (`docs/explanation/gossip.md`). Their cost grows with the size of the tables, so only the
+first `MAX_CHECKED_NODES` nodes are checked.
 
-Not here: that all tables agree in the end (`runner/outcome/network/`).
+Eventual convergence of the tables is checked in `runner/outcome/network/`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
-from simswarm.check.invariant import Announce, Invariant, stop
+from simswarm.check.invariant import Announce, Invariant, stop_invariants
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -41,7 +41,7 @@ from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.driver import Host
 
-FOLLOWED = 8
+MAX_CHECKED_NODES = 8
 PRECEDENCE = "newer news of a member wins"
 REFUTATION = "accused members refute"
 SUSPICION = "suspicions last long enough"
@@ -49,16 +49,16 @@ PEERS = "peers follow members and networks"
 NEWEST = "the newest entry wins"
 TOMBSTONES = "tombstones last as long as their owner says"
 RETRANSMITS = "gossip is repeated a limited number of times"
-_GOSSIP = codec.tags(Packet, StateExchange, BulkSync)
+_GOSSIP_TAGS = codec.tags(Packet, StateExchange, BulkSync)
 _ALIVE, _SUSPECT, _DEAD, _ = MemberState
-_NEWS = (Alive, Suspect, Dead)
+_MEMBER_UPDATES = (Alive, Suspect, Dead)
 
-_View = tuple[int, MemberState]
-"""A member's incarnation and state; of two views the greater one is newer."""
+_MemberView = tuple[int, MemberState]
+"""A member's incarnation number and state. Newer views compare greater than older ones."""
 
 
-class _Content(Value, frozen=True):
-    """The parts of a gossip message."""
+class _DecodedMessage(Value, frozen=True):
+    """The decoded parts of a gossip message."""
 
     key: KeyTag
     parts: Sequence[object]
@@ -66,72 +66,83 @@ class _Content(Value, frozen=True):
     events: Sequence[tuple[Key, TableEvent]]
 
 
-_NOTHING = _Content(NO_KEY, (), frozenset(), ())
+_NO_CONTENT = _DecodedMessage(NO_KEY, (), frozenset(), ())
 
 
-class _Suspected(NamedTuple):
+class _Suspicion(NamedTuple):
+    """The start time of a suspicion, and the number of known members at that time."""
+
     since: Instant
     group_size: int
 
 
 @dataclass(slots=True, eq=False)
-class _Followed:
-    """A node, and its state before the present step."""
+class _TrackedNode:
+    """A node's gossip agent, and a copy of its state before the current step."""
 
     name: str
     agent: GossipAgent
-    members: dict[str, _View] = field(default_factory=dict)
+    members: dict[str, _MemberView] = field(default_factory=dict)
     entries: dict[Key, Entry] = field(default_factory=dict)
     networks: dict[str, Attachment] = field(default_factory=dict)
-    """Its own attachments when `entries` last changed. Each join makes a new object."""
-    suspected: dict[str, _Suspected] = field(default_factory=dict)
+    """The node's network attachments at the last change of `entries`.
+
+    Each network join creates a new attachment object, so a rejoin can be detected by identity.
+    """
+    suspicions: dict[str, _Suspicion] = field(default_factory=dict)
     """Suspicions that this node raised itself, and that no other node has confirmed."""
     sent: Counter[Key] = field(default_factory=Counter)
-    """The number of ticks at which the present version of an entry was gossiped."""
+    """For each entry, the number of ticks at which its current version was gossiped."""
 
 
 class GossipMonitor:
-    """Observes a world for the invariants of gossip."""
+    """Simulation observer that checks the gossip protocol's invariants after each node step."""
 
     def __init__(
         self, clock: Callable[[], Instant], world_time: Callable[[], Instant], announce: Announce
     ) -> None:
-        """`clock` counts from the time at which the swarm was up, `world_time` is the kernel's."""
+        """Create the gossip invariants.
+
+        Args:
+            clock: Returns the time since the swarm became ready.
+            world_time: Returns the time of the simulation kernel.
+            announce: Called for every recorded violation.
+        """
         names = (PRECEDENCE, REFUTATION, SUSPICION, PEERS, NEWEST, TOMBSTONES, RETRANSMITS)
         self._rules = {name: Invariant(name, clock) for name in names}
         self.invariants = tuple(self._rules.values())
         for invariant in self.invariants:
             invariant.announce = announce
         self._world_time = world_time
-        self._nodes: dict[str, _Followed] = {}
+        self._nodes: dict[str, _TrackedNode] = {}
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing: a new gossip agent is noticed at its first step."""
+        """Do nothing: a new gossip agent is detected at its first step."""
 
     def on_record(self, record: TraceRecord) -> None:
-        """Do nothing: steps show everything."""
+        """Do nothing: these invariants don't use trace records."""
 
     def on_crash(self, host: Host) -> None:
-        """Forget a node's state."""
+        """Discard the tracked state of a crashed node."""
         self._nodes.pop(host.name, None)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Check a step of a node."""
+    def on_step(self, host: Host, step_input: Input, effects: list[Effect]) -> None:
+        """Check the changes and messages that result from one step of a node."""
         networks = host.node.lifecycle.networks if isinstance(host.node, Node) else None
-        if networks is None or host.port.index >= FOLLOWED or self.invariants[0].stopped:
+        if networks is None or host.port.index >= MAX_CHECKED_NODES or self.invariants[0].stopped:
             return
         node = self._nodes.get(host.name)
         if node is None or node.agent is not networks.gossip:
-            node = self._nodes[host.name] = _Followed(host.name, networks.gossip)
+            node = self._nodes[host.name] = _TrackedNode(host.name, networks.gossip)
         try:
-            received = _received(node.agent, given, effects)
-            self._check_members(node, received, host)
-            self._check_entries(node, received)
-            self._check_sent(node, effects)
+            received = _decode_received_message(node.agent, step_input, effects)
+            self._check_member_list(node, received, host)
+            self._check_table_entries(node, received)
+            self._check_sent_packets(node, effects)
         except Exception as error:
-            stop(self.invariants, error)
+            stop_invariants(self.invariants, error)
 
-    def _require(self, rule: str, holds: bool, message: str, *values: object) -> None:
+    def _check_rule(self, rule: str, holds: bool, message: str, *values: object) -> None:
         invariant = self._rules[rule]
         invariant.checked += 1
         if not holds:
@@ -139,132 +150,168 @@ class GossipMonitor:
 
     # ── members ──────────────────────────────────────────────────────────────────────────────
 
-    def _check_members(self, node: _Followed, received: _Content, host: Host) -> None:
+    def _check_member_list(
+        self, node: _TrackedNode, received_message: _DecodedMessage, host: Host
+    ) -> None:
         members = node.agent.members.members
         after = {name: (member.incarnation, member.state) for name, member in members.items()}
-        parts, kinds = received.parts, received.kinds
-        if not kinds.isdisjoint(_NEWS):
-            news = [part for part in parts if isinstance(part, _NEWS)]
-            for message in news:
-                node.suspected.pop(message.member, None)
+        parts, kinds = received_message.parts, received_message.kinds
+        if not kinds.isdisjoint(_MEMBER_UPDATES):
+            updates = [part for part in parts if isinstance(part, _MEMBER_UPDATES)]
+            for message in updates:
+                node.suspicions.pop(message.member, None)
             if Ack not in kinds:  # An ack starts the next probe, which may change members, too.
-                self._check_news(node, news, after)
+                self._check_member_updates(node, updates, after)
         has_changed = after != node.members
         if has_changed:
             now = host.clock.now(self._world_time()).mono
             self._check_suspicions(node, after, now, by_timer=not parts)
         if has_changed or NetworkEvent in kinds:
-            self._check_peers(node, parts)
+            self._check_network_peers(node, parts)
         node.members = after
 
-    def _check_news(
-        self, node: _Followed, news: Sequence[MemberMessage], after: Mapping[str, _View]
+    def _check_member_updates(
+        self,
+        node: _TrackedNode,
+        updates: Sequence[MemberMessage],
+        members_after: Mapping[str, _MemberView],
     ) -> None:
         expected = dict(node.members)
-        for message in news:
+        for message in updates:
             name = message.member
             if name == node.agent.name:
-                refuted = after[name][1] is _ALIVE and after[name][0] > message.incarnation
-                text = "{} doesn't refute {}"
-                self._require(
+                refuted = (
+                    members_after[name][1] is _ALIVE
+                    and members_after[name][0] > message.incarnation
+                )
+                text = "{} did not refute {} with a higher incarnation number"
+                self._check_rule(
                     REFUTATION, refuted or type(message) is Alive, text, node.name, message
                 )
-            elif (view := _apply(expected.get(name), message)) is not None:
+            elif (view := _apply_member_message(expected.get(name), message)) is not None:
                 expected[name] = view
-                holds = name in after and after[name] >= view
-                self._require(PRECEDENCE, holds, "{} hasn't stored {}", node.name, message)
+                holds = name in members_after and members_after[name] >= view
+                self._check_rule(
+                    PRECEDENCE, holds, "{} did not apply {} to its member list", node.name, message
+                )
 
     def _check_suspicions(
-        self, node: _Followed, after: Mapping[str, _View], now: Instant, *, by_timer: bool
+        self,
+        node: _TrackedNode,
+        members_after: Mapping[str, _MemberView],
+        now: Instant,
+        *,
+        by_timer: bool,
     ) -> None:
-        """Check that a node's own suspicion, if unconfirmed, lasts the longest time."""
+        """Check that no member is declared dead before its suspicion timeout expires.
+
+        Only suspicions that no other node has confirmed are checked, because confirmations shorten
+        the timeout.
+        """
         members = node.agent.members
-        for name, view in after.items():
+        for name, view in members_after.items():
             if view == node.members.get(name):
                 continue
-            suspected = node.suspected.pop(name, None)
+            suspicion = node.suspicions.pop(name, None)
             if by_timer and view[1] is _SUSPECT:
-                node.suspected[name] = _Suspected(now, len(after))
-            elif by_timer and view[1] is _DEAD and suspected is not None:
-                least = members.tuning.suspicion_multiplier
-                if suspected.group_size >= least:  # There are enough members to confirm it.
-                    least *= members.tuning.max_suspicion_multiplier
-                lasted, subject = (now - suspected.since) / SECOND, members.members[name].address
-                text = "{} alone suspected {}, and declares it dead after {:.1f} s instead of {} s"
-                self._require(SUSPICION, lasted >= least, text, node.name, subject, lasted, least)
+                node.suspicions[name] = _Suspicion(now, len(members_after))
+            elif by_timer and view[1] is _DEAD and suspicion is not None:
+                timeout = members.tuning.suspicion_multiplier
+                if suspicion.group_size >= timeout:  # There are enough members to confirm it.
+                    timeout *= members.tuning.max_suspicion_multiplier
+                elapsed = (now - suspicion.since) / SECOND
+                address = members.members[name].address
+                text = (
+                    "{} declared {} dead after an unconfirmed suspicion of {:.1f} s; "
+                    "expected at least {} s"
+                )
+                self._check_rule(
+                    SUSPICION, elapsed >= timeout, text, node.name, address, elapsed, timeout
+                )
 
-    def _check_peers(self, node: _Followed, received: Sequence[object]) -> None:
+    def _check_network_peers(self, node: _TrackedNode, received_parts: Sequence[object]) -> None:
         db = node.agent.db
         for name, member in node.agent.members.members.items():
-            wrong = NodeState.ACTIVE if member.is_gone else NodeState.FAILED
-            holds = name not in db.nodes or db.nodes[name].state is not wrong
+            conflicting_state = NodeState.ACTIVE if member.is_gone else NodeState.FAILED
+            holds = name not in db.nodes or db.nodes[name].state is not conflicting_state
             text = "{} has {} as {.name} in its member list, but as {.name} in NetworkDB"
-            self._require(PEERS, holds, text, node.name, member.address, member.state, wrong)
-        for event in received:
+            self._check_rule(
+                PEERS, holds, text, node.name, member.address, member.state, conflicting_state
+            )
+        for event in received_parts:
             if type(event) is not NetworkEvent or event.node == db.name:
                 continue
-            is_attached = _is_attached(db, event.node, event.network)
+            is_attached = _is_attached_to_network(db, event.node, event.network)
             holds = is_attached == (event.node in db.peers.get(event.network, ()))
-            if _is_active(db, event.node) and not event.leaves:
+            if _is_node_active(db, event.node) and not event.leaves:
                 known = db.attachments.get(event.node, {}).get(event.network)
                 holds = holds and known is not None and known.time >= event.time
-            self._require(PEERS, holds, "the peers of {} don't follow {}", node.name, event)
+            text = "{} did not update its network peers after receiving {}"
+            self._check_rule(PEERS, holds, text, node.name, event)
 
     # ── entries ──────────────────────────────────────────────────────────────────────────────
 
-    def _check_entries(self, node: _Followed, received: _Content) -> None:
+    def _check_table_entries(self, node: _TrackedNode, received_message: _DecodedMessage) -> None:
         db = node.agent.db
-        events = dict(received.events)
-        for place, event in events.items():
-            entry = db.entries.get(place)
+        events = dict(received_message.events)
+        for entry_key, event in events.items():
+            entry = db.entries.get(entry_key)
             if entry is None:
-                # It may have been stored and queued, and then removed with its owner's death.
-                node.sent[place] = 0
-            if event.change is Change.DELETE if entry is None else entry.time >= event.time:
+                # The entry may have been stored and queued, then removed because its owner died.
+                node.sent[entry_key] = 0
+                is_applied = event.change is Change.DELETE
+            else:
+                is_applied = entry.time >= event.time
+            if is_applied:
                 continue
-            is_peer = event.owner != db.name and _is_attached(db, event.owner, place.network)
-            may_ignore = not is_peer or not _is_attached(db, db.name, place.network)
-            self._require(NEWEST, may_ignore, "{} ignores a change of {}", node.name, place)
+            is_peer = event.owner != db.name and _is_attached_to_network(
+                db, event.owner, entry_key.network
+            )
+            may_ignore = not is_peer or not _is_attached_to_network(db, db.name, entry_key.network)
+            text = "{} ignored a newer version of the table entry {}"
+            self._check_rule(NEWEST, may_ignore, text, node.name, entry_key)
         if db.entries == node.entries:
             return
-        for place, entry in db.entries.items():
-            if entry is not node.entries.get(place):
-                self._check_change(node, place, entry, events.get(place))
+        for entry_key, entry in db.entries.items():
+            if entry is not node.entries.get(entry_key):
+                self._check_entry_change(node, entry_key, entry, events.get(entry_key))
         networks = dict(db.attachments.get(db.name, {}))
-        for place, entry in node.entries.items():
+        for entry_key, entry in node.entries.items():
             # Within one message an owner may die, which removes its entries, and come back.
-            if entry.is_deleted and place not in db.entries and not received.parts:
-                # For a new address a node leaves a network and joins it again, in one step.
-                has_stayed = networks.get(place.network) is node.networks.get(place.network)
-                is_member = has_stayed and _is_attached(db, db.name, place.network)
-                is_needed = is_member and _is_active(db, entry.owner)
+            if entry.is_deleted and entry_key not in db.entries and not received_message.parts:
+                # When its address changes, a node leaves and rejoins a network in a single step.
+                has_stayed = networks.get(entry_key.network) is node.networks.get(entry_key.network)
+                is_member = has_stayed and _is_attached_to_network(db, db.name, entry_key.network)
+                is_needed = is_member and _is_node_active(db, entry.owner)
                 holds = not is_needed or entry.remaining <= SWEEP_PERIOD + SECOND
-                text = "{} removes the tombstone of {} {} s early"
-                self._require(TOMBSTONES, holds, text, node.name, place, entry.remaining // SECOND)
+                text = "{} removed the tombstone of {} {} s before it expired"
+                self._check_rule(
+                    TOMBSTONES, holds, text, node.name, entry_key, entry.remaining // SECOND
+                )
         node.entries, node.networks = dict(db.entries), networks
 
-    def _check_change(
-        self, node: _Followed, place: Key, entry: Entry, event: TableEvent | None
+    def _check_entry_change(
+        self, node: _TrackedNode, entry_key: Key, entry: Entry, event: TableEvent | None
     ) -> None:
-        before = node.entries.get(place)
+        before = node.entries.get(entry_key)
         is_same_version = before is not None and before.time == entry.time
         if entry.owner == node.agent.name or not is_same_version:
-            node.sent[place] = 0
+            node.sent[entry_key] = 0
         if entry.owner == node.agent.name or is_same_version:
             return
         was_sent = event is not None and (event.owner, event.time) == (entry.owner, entry.time)
         is_newer = before is None or entry.time > before.time
-        text = "{} stores {} with time {}, which is older than before, or not its owner's"
-        self._require(NEWEST, was_sent and is_newer, text, node.name, place, entry.time)
+        text = "{} stored {} with Lamport time {}; expected a newer version issued by its owner"
+        self._check_rule(NEWEST, was_sent and is_newer, text, node.name, entry_key, entry.time)
         if event is not None and event.residual:
-            kept, text = (
-                entry.remaining // SECOND,
-                "{} keeps the tombstone of {} for {} s, not {} s",
+            lifetime = entry.remaining // SECOND
+            text = "{} keeps the tombstone of {} for {} s; expected {} s"
+            holds = lifetime == event.residual
+            self._check_rule(
+                TOMBSTONES, holds, text, node.name, entry_key, lifetime, event.residual
             )
-            holds = kept == event.residual
-            self._require(TOMBSTONES, holds, text, node.name, place, kept, event.residual)
 
-    def _check_sent(self, node: _Followed, effects: Sequence[Effect]) -> None:
+    def _check_sent_packets(self, node: _TrackedNode, effects: Sequence[Effect]) -> None:
         frames: list[bytes] = []  # One tick sends the same packet to several peers.
         for effect in effects:
             if (
@@ -273,35 +320,39 @@ class GossipMonitor:
                 and effect.frame not in frames
             ):
                 frames.append(effect.frame)
-                if events := _read(node.agent, effect.frame).events:
-                    self._count_sent(node, events)
+                if events := _decode_if_decryptable(node.agent, effect.frame).events:
+                    self._count_retransmissions(node, events)
 
-    def _count_sent(self, node: _Followed, events: Sequence[tuple[Key, TableEvent]]) -> None:
+    def _count_retransmissions(
+        self, node: _TrackedNode, events: Sequence[tuple[Key, TableEvent]]
+    ) -> None:
         limit = 4 * len(str(len(node.agent.db.nodes)))  # 4 × ⌈log10(n + 1)⌉
-        text = "{} gossips {} more than {} times"
-        for place, _ in events:
-            node.sent[place] = times = node.sent[place] + 1
-            self._require(RETRANSMITS, times <= limit, text, node.name, place, limit)
+        text = "{} gossiped {} more often than the retransmit limit of {} allows"
+        for entry_key, _ in events:
+            node.sent[entry_key] = times = node.sent[entry_key] + 1
+            self._check_rule(RETRANSMITS, times <= limit, text, node.name, entry_key, limit)
 
 
-def _received(agent: GossipAgent, given: Input, effects: Sequence[Effect]) -> _Content:
-    """Return the parts of the gossip message that a step has handled."""
-    if type(given) is not Deliver or codec.tag_of(given.frame) not in _GOSSIP:
-        return _NOTHING
+def _decode_received_message(
+    agent: GossipAgent, step_input: Input, effects: Sequence[Effect]
+) -> _DecodedMessage:
+    """Return the content of the gossip message that a step processed, or `_NO_CONTENT`."""
+    if type(step_input) is not Deliver or codec.peek_tag(step_input.frame) not in _GOSSIP_TAGS:
+        return _NO_CONTENT
     if effects and type(effects[0]) is Observe and effects[0].kind.startswith("net."):
-        return _NOTHING  # refused or malformed
-    return _read(agent, given.frame)
+        return _NO_CONTENT  # refused or malformed
+    return _decode_if_decryptable(agent, step_input.frame)
 
 
-def _read(agent: GossipAgent, frame: bytes) -> _Content:
-    """Return the content of a message, if the agent can decrypt it."""
-    content = _decode(frame)
-    return content if agent.keys.can_read(content.key) else _NOTHING
+def _decode_if_decryptable(agent: GossipAgent, frame: bytes) -> _DecodedMessage:
+    """Return the content of a message, or `_NO_CONTENT` if the agent can't decrypt it."""
+    content = _decode_frame(frame)
+    return content if agent.keys.can_read(content.key) else _NO_CONTENT
 
 
 @lru_cache(maxsize=256)
-def _decode(frame: bytes) -> _Content:
-    """Decode a message once for its sender and all its receivers."""
+def _decode_frame(frame: bytes) -> _DecodedMessage:
+    """Decode a gossip message, caching the result for its sender and all receivers."""
     message = codec.decode(frame)
     parts: Sequence[object]
     if type(message) is Packet:
@@ -311,30 +362,34 @@ def _decode(frame: bytes) -> _Content:
     elif type(message) is StateExchange:
         parts = (*message.members, *message.networks.attachments)
     else:
-        return _NOTHING
+        return _NO_CONTENT
     events = [
         (Key(part.network, part.table, part.key), part)
         for part in parts
         if type(part) is TableEvent
     ]
-    return _Content(message.key, parts, frozenset(map(type, parts)), events)
+    return _DecodedMessage(message.key, parts, frozenset(map(type, parts)), events)
 
 
-def _apply(view: _View | None, message: MemberMessage) -> _View | None:
-    """Return the view after a message (SWIM 4.2). As in memberlist, an accusation counts only if it
-    changes the state."""
+def _apply_member_message(
+    member_view: _MemberView | None, message: MemberMessage
+) -> _MemberView | None:
+    """Return a member's incarnation number and state after an alive, suspect or dead message.
+
+    As in memberlist, a suspect or dead message is applied only if it changes the member's state.
+    """
     if type(message) is Alive:
-        return max(view or (0, _ALIVE), (message.incarnation, _ALIVE))
+        return max(member_view or (0, _ALIVE), (message.incarnation, _ALIVE))
     state = _DEAD if type(message) is Dead else _SUSPECT
-    if view is None or view[1] >= state:
-        return view
-    return max(view, (message.incarnation, state))
+    if member_view is None or member_view[1] >= state:
+        return member_view
+    return max(member_view, (message.incarnation, state))
 
 
-def _is_active(db: NetworkDB, node: str) -> bool:
+def _is_node_active(db: NetworkDB, node: str) -> bool:
     return node in db.nodes and db.nodes[node].state is NodeState.ACTIVE
 
 
-def _is_attached(db: NetworkDB, node: str, network: str) -> bool:
+def _is_attached_to_network(db: NetworkDB, node: str, network: str) -> bool:
     attachment = db.attachments.get(node, {}).get(network)
     return attachment is not None and not attachment.leaves

@@ -1,13 +1,13 @@
-"""The base class of invariants: a name, a counter, and the violations found.
+"""Defines the base class of invariants, which counts checks and records violations.
 
-An invariant receives events (a step, a committed entry, a crash) and calls `fail(message)`
-when its rule is violated. It reads state and never changes it.
+An invariant receives events (a step, a committed entry, a crash) and calls `fail(message)` when its
+rule is violated. It reads state and never modifies it.
 
 Invariants:
-    I1. At most `KEPT` violations of an invariant are kept; the rest is counted.
-    I2. If a checker raises an exception it is stopped: its rule is then unknown, not true.
+    I1. At most `MAX_VIOLATIONS` violations are recorded per invariant; the rest are only counted.
+    I2. A checker that raises an exception is stopped, and its result is unknown rather than passed.
 
-Not here: where events come from (`monitor.py`).
+The events are dispatched by `monitor.py`.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from typing import Any
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 
-KEPT = 20
-"""Maximum number of violations kept per invariant."""
+MAX_VIOLATIONS = 20
+"""Maximum number of violations recorded per invariant."""
 
 
 class Violation(Value, frozen=True):
-    """A violation of an invariant. `at`: nanoseconds since t = 0."""
+    """A violation of an invariant. `at` is its time, in nanoseconds since t = 0."""
 
     at: Instant
     message: str
@@ -36,29 +36,29 @@ class Invariant:
     """Base class of all invariants."""
 
     def __init__(self, name: str, clock: Callable[[], Instant]) -> None:
-        """`clock` returns nanoseconds since the swarm was up."""
+        """Create an invariant. `clock` returns the nanoseconds since the swarm became ready."""
         self.name = name
         self.clock = clock
         self._origin: Instant = 0
-        """The time of `clock` at t = 0."""
+        """The value of `clock` at t = 0, from which the times of violations are measured."""
         self.checked = 0
         self.violations: list[Violation] = []
         self.suppressed = 0
         self.stopped = ""
-        """The reason why this checker was stopped; empty while it works."""
+        """The reason why this checker was stopped, or an empty string while it is active."""
         self.has_raised = False
-        """True if its own exception stopped it, which is a bug of simswarm."""
+        """True if the checker was stopped by its own exception, which indicates a bug in simswarm.
+        """
         self.muted = False
-        """True while violations are expected: after `--force-new-cluster` the group goes back to
-        the state that one member knows."""
+        """True while violations are ignored, as when `--force-new-cluster` rolls the state back."""
         self.announce: Announce | None = None
-        """Called for every violation that is kept."""
+        """Callback that is invoked for every recorded violation."""
 
     def fail(self, message: str) -> None:
-        """Record a violation at this time."""
+        """Record a violation at the current time, unless the invariant is muted."""
         if self.muted:
             return
-        if len(self.violations) >= KEPT:
+        if len(self.violations) >= MAX_VIOLATIONS:
             self.suppressed += 1
             return
         violation = Violation(self.clock() - self._origin, message)
@@ -67,34 +67,39 @@ class Invariant:
             self.announce(self, violation)
 
     def move_origin(self, delay: Duration) -> None:
-        """Date all violations from a later t = 0. The clock, which rules measure by, runs on."""
+        """Shift the run's time origin forward by `delay`, and adjust violation times to match.
+
+        `clock`, which the rules use to measure durations, is not affected.
+        """
         self._origin += delay
-        self.violations = [Violation(one.at - delay, one.message) for one in self.violations]
+        self.violations = [
+            Violation(violation.at - delay, violation.message) for violation in self.violations
+        ]
 
     def on_deadline(self, key: str) -> None:
-        """Check whether the change that `Deadlines.expect` waited for is missing and still
-        needed."""
+        """Run the check that was scheduled under this key with `Deadlines.schedule`."""
         raise NotImplementedError
 
     @property
     def holds(self) -> bool:
-        """True if the rule was watched until the end and never violated. It says nothing if
-        `checked` is 0."""
+        """True if no violation was recorded and the checker has not been stopped."""
         return not self.violations and not self.stopped
 
 
-def notify(invariant: Invariant, event: Callable[..., None], *args: Any) -> None:
-    """Pass an event to an invariant that still works. An exception stops the invariant, not the
-    run."""
+def call_handler(invariant: Invariant, handler: Callable[..., None], *args: Any) -> None:
+    """Call an invariant's event handler, unless the invariant is stopped.
+
+    If the handler raises an exception, the invariant is stopped and the run continues.
+    """
     if not invariant.stopped:
         try:
-            event(*args)
+            handler(*args)
         except Exception as error:
-            stop([invariant], error)
+            stop_invariants([invariant], error)
 
 
-def stop(invariants: Sequence[Invariant], error: Exception) -> None:
-    """Mark invariants whose checker has failed: from now on it is unknown whether they hold."""
+def stop_invariants(invariants: Sequence[Invariant], error: Exception) -> None:
+    """Disable invariants whose checker raised an exception; their result becomes unknown."""
     for invariant in invariants:
         invariant.stopped = f"{type(error).__name__}: {error}"
         invariant.has_raised = True

@@ -1,8 +1,8 @@
-"""The command line.
+"""The `simswarm` command-line interface.
 
-`app` lists the commands; each has a module of its own that imports what it needs when it is
-called, so that `simswarm --help` is quick. Reports and results go to stdout, progress and errors to
-stderr (`state`). `exits` turns errors into exit codes.
+`app` lists the commands. Each command has its own module, which imports its dependencies lazily so
+that `simswarm --help` is fast. Reports and results go to stdout, progress and errors to stderr (see
+`state`). `exits` converts exceptions into exit codes.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ import sys
 
 
 def main() -> None:
-    """Entry point of `simswarm`."""
+    """Run the `simswarm` command and exit with its exit code."""
     _prepare_streams()
     if sys.argv[1:] == ["--version"]:
-        # answer before the slow imports
+        # Handle this case before the slow imports.
         from simswarm import __version__
-        from simswarm.swarm.base.edition import ENGINE
+        from simswarm.swarm.base.model_version import MODEL_VERSION
 
-        print(f"simswarm {__version__} (engine {ENGINE})")
+        print(f"simswarm {__version__} (model version {MODEL_VERSION})")
         return
     # pydantic would look through all installed packages for plugins of its own
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")

@@ -1,4 +1,4 @@
-"""`simswarm doctor` and `simswarm --version`: about the program itself."""
+"""`simswarm doctor` and `simswarm --version`: information about the installation."""
 
 from __future__ import annotations
 
@@ -9,23 +9,27 @@ import sys
 from typing import Any
 
 from simswarm import __version__
-from simswarm.cli.exits import guarded
-from simswarm.cli.state import put, put_json, state
+from simswarm.cli.exits import handle_errors
+from simswarm.cli.state import print_json, put, state
 
 
 def print_version() -> None:
-    """Print the version and the engine number."""
-    from simswarm.swarm.base.edition import ENGINE
+    """Print the version and the model version."""
+    from simswarm.swarm.base.model_version import MODEL_VERSION
 
-    put(f"simswarm {__version__} (engine {ENGINE})")
+    put(f"simswarm {__version__} (model version {MODEL_VERSION})")
 
 
-@guarded
+@handle_errors
 def doctor() -> None:
-    """Say what is installed and what would work here."""
-    report = _report()
+    """Show the installed versions, optional packages and Docker engine.
+
+    Example:
+        simswarm doctor
+    """
+    report = _describe_installation()
     if state.format != "text":
-        put_json(report)
+        print_json(report)
         return
     for part, facts in report.items():
         if isinstance(facts, dict):
@@ -36,45 +40,47 @@ def doctor() -> None:
             put(f"{part:<30} {facts}")
 
 
-def _report() -> dict[str, Any]:
+def _describe_installation() -> dict[str, Any]:
     from simswarm.extras import EXTRAS, install_command
-    from simswarm.scenario.shipped import shipped_scenarios
-    from simswarm.swarm.base.edition import ENGINE
+    from simswarm.scenario.shipped import list_shipped_scenarios
+    from simswarm.swarm.base.model_version import MODEL_VERSION
 
     return {
         "simswarm": __version__,
-        "engine": ENGINE,
+        "model_version": MODEL_VERSION,
         "python": f"{platform.python_version()} ({sys.executable})",
         "platform": platform.platform(),
         "cpus": os.cpu_count(),
-        "scenarios shipped": len(shipped_scenarios()),
-        "needed": {name: _version(name) for name in _NEEDED},
+        "scenarios shipped": len(list_shipped_scenarios()),
+        "needed": {name: _get_package_version(name) for name in _REQUIRED_PACKAGES},
         "for some commands": {
-            package: _version(package, f"missing, extra [{extra}]: {install_command(extra)}")
+            package: _get_package_version(
+                package, f"missing, extra [{extra}]: {install_command(extra)}"
+            )
             for package, extra in EXTRAS.items()
         },
-        "docker engine": _docker(),
+        "docker engine": _describe_docker_engine(),
     }
 
 
-_NEEDED = (
+_REQUIRED_PACKAGES = (
     *("simpy", "msgspec", "pydantic", "pyyaml", "typer", "rich"),
     *("common-expression-language", "cryptography", "networkx", "numpy", "matplotlib"),
 )
 
 
-def _version(package: str, otherwise: str = "missing") -> str:
+def _get_package_version(package: str, default: str = "missing") -> str:
     from importlib import metadata
 
     try:
         return metadata.version(package)
     except metadata.PackageNotFoundError:
-        return otherwise
+        return default
 
 
-def _docker() -> str:
+def _describe_docker_engine() -> str:
     socket = os.environ.get("DOCKER_HOST", "unix:///var/run/docker.sock").removeprefix("unix://")
     if socket.startswith("/") and not os.path.exists(socket):
-        return "none: live runs need one"
+        return "not found; required for live runs"
     client = shutil.which("docker")
     return f"at {socket}" + (f", client {client}" if client else "")

@@ -1,6 +1,6 @@
-"""All commands, and the flags that every one of them takes.
+"""Defines the list of commands and the global flags.
 
-Global flags may stand anywhere on the command line: `simswarm run x.yaml --format json`.
+Global flags may appear anywhere on the command line: `simswarm run x.yaml --format json`.
 """
 
 from __future__ import annotations
@@ -16,8 +16,9 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 from simswarm.cli import exits
+from simswarm.cli.help import Command
 from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state, warn
-from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.scenario.shipped import list_shipped_scenarios
 
 GROUPS = {
     "Your stack": {
@@ -51,7 +52,7 @@ GROUPS = {
     },
 }
 """The sections of `--help`."""
-COMMANDS = {name: home for group in GROUPS.values() for name, home in group.items()}
+COMMANDS = {name: target for group in GROUPS.values() for name, target in group.items()}
 """The module in this package and the function, or group of functions, of each command."""
 _SUGGESTIONS = {
     "compare": "'simswarm validate SCENARIO --bundle BUNDLE' for a real run, "
@@ -61,16 +62,16 @@ _SUGGESTIONS = {
     "tla": "'simswarm trace BUNDLE --tla DIR'",
     "schema": "'simswarm check --schema'",
 }
-"""Tasks that are options. For these words, the most similar command would be a misleading hint."""
+"""Hints for features that users expect to be commands, but that are options of another command."""
 
 
-def _load(name: str) -> Callable[..., None] | typer.Typer:
+def _load_command(name: str) -> Callable[..., None] | typer.Typer:
     command: Callable[..., None] | typer.Typer = resolve_name(f"simswarm.cli.{COMMANDS[name]}")
     return command
 
 
-class _Commands(TyperGroup):
-    """Imports and builds only the command that is called, because all of them take long."""
+class _LazyCommandGroup(TyperGroup):
+    """A command group that imports only the invoked command, to keep start-up fast."""
 
     def __init__(self, **attributes: Any) -> None:
         super().__init__(**attributes)
@@ -83,12 +84,12 @@ class _Commands(TyperGroup):
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         if cmd_name not in COMMANDS:
             return None
-        found = _load(cmd_name)
-        if isinstance(found, typer.Typer):
-            return get_command(found)
-        alone = typer.Typer(add_completion=False, rich_markup_mode=None)
-        alone.command(cmd_name)(found)
-        return get_command(alone)
+        command = _load_command(cmd_name)
+        if isinstance(command, typer.Typer):
+            return get_command(command)
+        single_app = typer.Typer(add_completion=False, rich_markup_mode=None)
+        single_app.command(cmd_name, cls=Command)(command)
+        return get_command(single_app)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if args[0] in _SUGGESTIONS and not ctx.resilient_parsing:
@@ -99,10 +100,12 @@ class _Commands(TyperGroup):
         width = max(map(len, COMMANDS))
         for title, names in GROUPS.items():
             with formatter.section(title):
-                formatter.write_dl([(name.ljust(width), _summary(_load(name))) for name in names])
+                formatter.write_dl(
+                    [(name.ljust(width), _get_summary(_load_command(name))) for name in names]
+                )
 
 
-def _summary(command: Callable[..., None] | typer.Typer) -> str:
+def _get_summary(command: Callable[..., None] | typer.Typer) -> str:
     """Return the first paragraph of a command's help, on one line."""
     text = command.info.help if isinstance(command, typer.Typer) else command.__doc__
     return " ".join(str(text).partition("\n\n")[0].split())
@@ -110,19 +113,22 @@ def _summary(command: Callable[..., None] | typer.Typer) -> str:
 
 app = typer.Typer(
     name="simswarm",
-    cls=_Commands,
+    cls=_LazyCommandGroup,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,  # loading rich takes longer than the rest of the help
     context_settings={"help_option_names": ["-h", "--help"]},
-    help="A deterministic simulator of Docker Swarm mode on its real control-plane logic.",
-    epilog="Global flags may stand anywhere. Exit codes: 0 held, 1 failed, 2 bad usage or file, "
-    "3 undecided, 4 bug in simswarm, 5 not deterministic, 6 live refused, 130 interrupted.",
+    help="A deterministic simulator of Docker Swarm mode with a working reimplementation of its "
+    "control plane.",
+    epilog="\b\nExample:\n  simswarm demo\n  simswarm audit stack.yml\n\n"
+    "The options above are global, and may appear anywhere on the command line.\n\n"
+    "Exit codes: 0 passed, 1 failed, 2 invalid usage or file, 3 undecided, 4 bug in simswarm, "
+    "5 not deterministic, 6 live run refused, 130 interrupted.",
 )
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _print_version_and_exit(is_requested: bool) -> None:
+    if is_requested:
         from simswarm.cli.about import print_version
 
         print_version()
@@ -134,19 +140,40 @@ def flags(
     context: typer.Context,
     format: Annotated[
         Format,
-        typer.Option("--format", help="What goes to stdout; junit and github: audit, run, check."),
+        typer.Option(
+            "--format",
+            metavar="FORMAT",
+            help="Output format: text, json or ndjson. audit, run and check also support junit "
+            "and github.",
+        ),
     ] = "text",
-    quiet: Annotated[bool, typer.Option("-q", "--quiet", help="Only results and errors.")] = False,
-    verbose: Annotated[bool, typer.Option("-v", "--verbose", help="Say more.")] = False,
-    no_progress: Annotated[bool, typer.Option("--no-progress", help="No progress bar.")] = False,
+    quiet: Annotated[
+        bool, typer.Option("-q", "--quiet", help="Print only results and errors.")
+    ] = False,
+    verbose: Annotated[
+        bool,
+        typer.Option(
+            "-v", "--verbose", help="Print more details, such as all assumptions and invariants."
+        ),
+    ] = False,
+    no_progress: Annotated[
+        bool, typer.Option("--no-progress", help="Don't show a progress bar.")
+    ] = False,
     version: Annotated[
         bool,
-        typer.Option("--version", is_eager=True, callback=_version, help="Print the version."),
+        typer.Option(
+            "--version",
+            is_eager=True,
+            callback=_print_version_and_exit,
+            help="Print the version and exit.",
+        ),
     ] = False,
 ) -> None:
-    """Take the global flags."""
+    """Store the global flags in `state`."""
     if format in PIPELINE_FORMATS and context.invoked_subcommand not in ("audit", "run", "check"):
-        raise typer.BadParameter(f"{format} is for audit, run and check", param_hint="--format")
+        raise typer.BadParameter(
+            f"{format} is supported only by audit, run and check", param_hint="--format"
+        )
     state.format = format
     state.quiet = quiet
     state.verbose = verbose
@@ -155,25 +182,28 @@ def flags(
 
 _SWITCHES = ("-q", "--quiet", "-v", "--verbose", "--no-progress")
 _TAKES_VALUE = ("--with",)
-"""Options whose value may look like a flag of ours."""
+"""Options whose value may look like a global flag."""
 _TAKES_PATH = ("--env-file", "--out", "--trace")
-"""Options of `run` whose value may look like its scenario."""
+"""Options of `run` whose value could be mistaken for the scenario argument."""
 
 
-def global_flags_first(words: Sequence[str]) -> list[str]:
-    """Move the global flags of a command line to the front, wherever they are."""
+def move_global_flags_first(arguments: Sequence[str]) -> list[str]:
+    """Return the command line with its global flags moved to the front."""
     front: list[str] = []
     rest: list[str] = []
     index = 0
-    while index < len(words):
-        word = words[index]
+    while index < len(arguments):
+        word = arguments[index]
         if word == "--":
-            rest += words[index:]
+            rest += arguments[index:]
             break
         if word in _SWITCHES or word.startswith("--format="):
             front.append(word)
-        elif word == "--format" or word in _TAKES_VALUE:
-            (front if word == "--format" else rest).extend(words[index : index + 2])
+        elif word == "--format":
+            front += arguments[index : index + 2]
+            index += 1
+        elif word in _TAKES_VALUE:
+            rest += arguments[index : index + 2]
             index += 1
         else:
             rest.append(word)
@@ -181,46 +211,48 @@ def global_flags_first(words: Sequence[str]) -> list[str]:
     return front + rest
 
 
-def _format(words: Sequence[str]) -> Format:
-    """Return the output format that a command line asks for, even if the rest of it is wrong."""
-    found: Format = "text"
-    for before, word in pairwise(["", *words]):
+def _find_output_format(arguments: Sequence[str]) -> Format:
+    """Return the requested output format, even if the rest of the command line is invalid."""
+    requested: Format = "text"
+    for previous, word in pairwise(["", *arguments]):
         for format in FORMATS:
-            if word == f"--format={format}" or (before, word) == ("--format", format):
-                found = format
-    return found
+            if word == f"--format={format}" or (previous, word) == ("--format", format):
+                requested = format
+    return requested
 
 
-def _acknowledge(words: Sequence[str]) -> None:
-    """Answer `run FILE` at once: the imports that it needs take about a second."""
-    command = next((word for word in words if word in COMMANDS), None)
-    if command != "run" or not {"-q", "--quiet", "-h", "--help"}.isdisjoint(words):
+def _print_run_startup_notice(arguments: Sequence[str]) -> None:
+    """Print immediate feedback for `run FILE`, whose imports take about a second."""
+    command = next((word for word in arguments if word in COMMANDS), None)
+    if command != "run" or not {"-q", "--quiet", "-h", "--help"}.isdisjoint(arguments):
         return
-    for before, word in pairwise(words[words.index("run") :]):
-        if before not in _TAKES_PATH and (os.path.isfile(word) or word in shipped_scenarios()):
+    for before, word in pairwise(arguments[arguments.index("run") :]):
+        if before not in _TAKES_PATH and (os.path.isfile(word) or word in list_shipped_scenarios()):
             warn(f"reading {word}")
             return
 
 
-def run(words: Sequence[str]) -> int:
+def run(command_line: Sequence[str]) -> int:
     """Run a command line and return its exit code."""
     if not __debug__:
-        warn("simswarm checks itself while it runs: start Python without -O")
+        warn("simswarm relies on assertions for its checks: start Python without -O")
         return exits.USAGE
     state.reset()
-    first = global_flags_first(words)
+    arguments = move_global_flags_first(command_line)
     # set first, so that usage errors are printed in this format too
-    state.format = _format(first)
-    state.saves_to_stdout = any(word.endswith(("/dev/stdout", "/dev/fd/1")) for word in words)
+    state.format = _find_output_format(arguments)
+    state.saves_to_stdout = any(
+        word.endswith(("/dev/stdout", "/dev/fd/1")) for word in command_line
+    )
     if state.owns_process:
-        _acknowledge(first)
+        _print_run_startup_notice(arguments)
     try:
-        app(first, prog_name="simswarm")
+        app(arguments, prog_name="simswarm")
     except SystemExit as end:
         code = end.code if isinstance(end.code, int) else exits.USAGE
     else:
         code = exits.OK
     if code == exits.USAGE:
         # typer has printed the reason to stderr
-        exits.put_failure(code, "bad usage")
+        exits.print_failure(code, "bad usage")
     return code

@@ -1,4 +1,4 @@
-"""Opens the run bundles that command lines name."""
+"""Opens the run bundles that are given on the command line."""
 
 from __future__ import annotations
 
@@ -17,22 +17,27 @@ if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
 
 
-BUNDLE = Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")]
+BUNDLE = Annotated[
+    str,
+    typer.Argument(
+        metavar="BUNDLE", help="A run bundle (.swrun file), or 'last' for the most recent run."
+    ),
+]
 
 
 def open_bundle(text: str) -> Bundle:
-    """Open a bundle by its path, by its name in the default folder, or the newest one (`last`)."""
+    """Open a bundle by path, by name in the default directory, or as `last` (the newest)."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     path = Path(text)
     if text == "last":
-        return newest(1)[0]
+        return open_newest_bundles(1)[0]
     if not path.exists() and (DEFAULT_FOLDER / text).exists():
         path = DEFAULT_FOLDER / text
-    return _open_and_check(path)
+    return _open_validated_bundle(path)
 
 
-def _open_and_check(path: Path) -> Bundle:
+def _open_validated_bundle(path: Path) -> Bundle:
     from simswarm.runner.results.bundle import Bundle
 
     bundle = Bundle(path)
@@ -42,8 +47,8 @@ def _open_and_check(path: Path) -> Bundle:
 
 
 @contextmanager
-def reporting_damage(*bundles: Bundle) -> Iterator[None]:
-    """Report errors from unexpected content in this block as damage of the bundles."""
+def translate_bundle_errors(*bundles: Bundle) -> Iterator[None]:
+    """Convert errors caused by malformed bundle content in this block into `InvalidUsage`."""
     try:
         yield
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
@@ -51,12 +56,20 @@ def reporting_damage(*bundles: Bundle) -> Iterator[None]:
         raise InvalidUsage(f"{names} is damaged ({type(error).__name__}: {error})") from error
 
 
-def newest(count: int) -> list[Bundle]:
+def count_requests(bundle: Bundle) -> int:
+    """Return the number of requests in a run, and refuse a run that has none."""
+    with translate_bundle_errors(bundle):
+        sent: int = sum(flow["requests"] for flow in bundle.result.get("traffic", ()))
+    if not sent:
+        raise InvalidUsage("this run has no requests; add `traffic` to the scenario")
+    return sent
+
+
+def open_newest_bundles(count: int) -> list[Bundle]:
     """Return the newest bundles, oldest first."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     paths = list_runs()
     if len(paths) < count:
-        found = "is only 1 bundle" if len(paths) == 1 else f"are only {len(paths)} bundles"
-        raise InvalidUsage(f"there {found} in {DEFAULT_FOLDER}")
-    return [_open_and_check(path) for path in paths[-count:]]
+        raise InvalidUsage(f"found {len(paths)} of {count} required bundles in {DEFAULT_FOLDER}")
+    return [_open_validated_bundle(path) for path in paths[-count:]]

@@ -1,4 +1,4 @@
-"""`simswarm validate --calibrate`: the times of real runs as settings of their scenario."""
+"""`simswarm validate --calibrate`: writes the times measured in real runs into a scenario."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.exits import InvalidUsage
-from simswarm.cli.progress import activity
-from simswarm.cli.state import put, put_text
+from simswarm.cli.progress import show_spinner
+from simswarm.cli.state import print_text, put
 from simswarm.files.userfiles import check_writable, write_file
 from simswarm.swarm.base.words import plural
 
@@ -24,32 +24,38 @@ def check_calibration_output(path: Path) -> None:
     if path.suffix not in (".yaml", ".yml"):
         raise InvalidUsage(
             f"--calibrate {path}: expected the scenario file to write, such as measured.yaml; "
-            "name saved runs with --bundle"
+            "pass saved runs with --bundle"
         )
     check_writable(path)
 
 
 def write_calibration(path: Path, scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
-    """Measure times in real runs and, if there are any, write a copy of the scenario with them."""
-    from simswarm.live.validate.calibration import calibrate, calibrated_text
+    """Measure timings in real runs, and write a copy of the scenario that uses them.
 
-    with activity("measuring"):
+    Nothing is written if no timing could be measured.
+    """
+    from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
+
+    with show_spinner("measuring"):
         calibration = calibrate(scenario, runs)
     if calibration.changes:
         source = f"{plural(len(runs), 'real run')} (simswarm validate --calibrate)"
-        remarks = [f"{scenario.name}, with the times of {source}"]
+        remarks = [f"{scenario.name}, with the times measured in {source}"]
         for change in calibration.changes:
             basis = plural(change.samples, "sample") if change.samples else change.remark
             remarks.append(f"  {change.path}: {basis}")
-        write_file(path, calibrated_text(scenario, calibration.changes, "\n".join(remarks)))
+        write_file(
+            path, format_calibrated_scenario(scenario, calibration.changes, "\n".join(remarks))
+        )
     return calibration
 
 
 def encode_calibration(calibration: Calibration, path: Path) -> dict[str, Any]:
-    """Return the key `calibration` of the JSON report."""
+    """Return the `calibration` section of the JSON report."""
     return {
         "changes": [
-            asdict(change) | {"too_few": change.has_too_few} for change in calibration.changes
+            asdict(change) | {"too_few": change.has_too_few_samples}
+            for change in calibration.changes
         ],
         "notes": calibration.notes,
         "out": str(path) if calibration.changes else None,
@@ -58,26 +64,36 @@ def encode_calibration(calibration: Calibration, path: Path) -> dict[str, Any]:
 
 def show_calibration(calibration: Calibration, path: Path, run_count: int) -> None:
     """Print the measured settings, and whether the file was written."""
-    from simswarm.live.validate.calibration import ENOUGH_SAMPLES
-    from simswarm.live.validate.showing import aligned
-    from simswarm.scenario.loading.write import flow
+    from simswarm.live.validate.calibration import MIN_SAMPLES
+    from simswarm.live.validate.formatting import align_columns
+    from simswarm.scenario.loading.write import format_flow_style
 
     put("", f"calibration from {plural(run_count, 'real run')}")
     rows = [["setting", "was", "measured", "samples", ""]]
     for change in calibration.changes:
-        samples = f"{change.samples or '-'}{', too few' if change.has_too_few else ''}"
-        rows.append([change.path, flow(change.before), flow(change.after), samples, change.remark])
-    for line in aligned(rows) if calibration.changes else []:
+        samples = f"{change.samples or '-'}{', too few' if change.has_too_few_samples else ''}"
+        rows.append(
+            [
+                change.path,
+                format_flow_style(change.before),
+                format_flow_style(change.after),
+                samples,
+                change.remark,
+            ]
+        )
+    for line in align_columns(rows) if calibration.changes else []:
         put(line)
     for note in calibration.notes:
-        put_text(f"note  {note}")
-    if few := [change.samples for change in calibration.changes if change.has_too_few]:
-        runs = -(-ENOUGH_SAMPLES * run_count // min(few))
-        put_text(
-            f"note  fewer than {ENOUGH_SAMPLES} samples miss the slow cases. About {runs} runs "
-            "like these would give enough of each: use --runs N, or more replicas"
+        print_text(f"note  {note}")
+    if low_counts := [
+        change.samples for change in calibration.changes if change.has_too_few_samples
+    ]:
+        runs = -(-MIN_SAMPLES * run_count // min(low_counts))  # rounded up
+        print_text(
+            f"note  fewer than {MIN_SAMPLES} samples can miss slow outliers. About {runs} "
+            "such runs would give enough samples: use --runs N, or more replicas"
         )
     if calibration.changes:
-        put_text(f"wrote {path}, with its stacks inside it and without the content of secrets")
+        print_text(f"wrote {path}, with its stacks inlined and without the content of secrets")
     else:
-        put_text(f"UNDECIDED  nothing could be measured, so {path} was not written")
+        print_text(f"UNDECIDED  nothing could be measured, so {path} was not written")

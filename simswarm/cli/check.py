@@ -7,29 +7,36 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import USAGE, InvalidUsage, guarded, refuse_options
+from simswarm.cli.exits import USAGE, InvalidUsage, handle_errors, refuse_options
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
+    print_json,
+    print_outcomes,
+    print_result,
+    print_text,
     put,
-    put_json,
-    put_outcomes,
-    put_result,
-    put_text,
     state,
 )
-from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
+from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, build_variable_overrides
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
 
 
-@guarded
+@handle_errors
 def check(
     files: Annotated[
-        list[str] | None, typer.Argument(help="Scenario or stack files; a.yml,b.yml are merged.")
+        list[str] | None,
+        typer.Argument(
+            metavar="FILE",
+            help="Scenario or stack files. Comma-separated stack files (a.yml,b.yml) are merged.",
+        ),
     ] = None,
-    explain: Annotated[str | None, typer.Option(help="What a code means, such as E110.")] = None,
+    explain: Annotated[
+        str | None,
+        typer.Option(metavar="CODE", help="Explain an error or warning code, such as E110."),
+    ] = None,
     schema: Annotated[
         bool, typer.Option("--schema", help="Print the JSON Schema of scenario files, for editors.")
     ] = False,
@@ -37,7 +44,12 @@ def check(
     env_file: ENV_FILE = None,
     client: CLIENT = None,
 ) -> None:
-    """Validate scenario and stack files; list errors and warnings."""
+    """Validate scenario and stack files, and list errors and warnings.
+
+    Example:
+        simswarm check scenario.yaml stack.yml
+        simswarm check --explain E110
+    """
     file_options = {
         **dict.fromkeys(files or (), True),
         "--env": bool(env),
@@ -49,39 +61,41 @@ def check(
         from simswarm.scenario.loading.schema import json_schema
 
         refuse_options("--schema only prints the schema", file_options | {"--explain": explain})
-        put_json(json_schema())
+        print_json(json_schema())
         return
     if explain is not None:
-        refuse_options("--explain only explains a code", file_options)
-        _explain(explain)
+        refuse_options("--explain describes an error code and checks no files", file_options)
+        _print_code_explanation(explain)
         return
     if not files:
-        raise InvalidUsage("which file? simswarm check FILE…")
-    given = variable_settings(env, env_file)
+        raise InvalidUsage("expected at least one file: simswarm check FILE…")
+    settings = build_variable_overrides(env, env_file)
     if client is not None:
-        given["cluster.client"] = client
-    found = {file: _problems(file, given) for file in files}
-    errors = sum(problem.is_error for problems in found.values() for problem in problems)
+        settings["cluster.client"] = client
+    problems_by_file = {file: _find_problems(file, settings) for file in files}
+    errors = sum(problem.is_error for problems in problems_by_file.values() for problem in problems)
     if state.format in PIPELINE_FORMATS:
-        _put_for_pipeline(found)
+        _print_problems_for_ci(problems_by_file)
     else:
-        put_result(_report(found, errors), lambda: _print(found))
+        print_result(
+            _encode_report(problems_by_file, errors), lambda: _print_problems(problems_by_file)
+        )
     if errors:
         raise typer.Exit(USAGE)
 
 
-def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
+def _find_problems(file: str, settings: dict[str, Any]) -> list[Problem]:
     from simswarm.scenario.shipped import find_scenario
 
     path = find_scenario(file)
     if "," in file and not path.exists():
-        from simswarm.scenario.loading.load import check_merged
+        from simswarm.scenario.loading.load import check_merged_stacks
 
-        return check_merged(list(map(Path, file.split(","))), settings)
+        return check_merged_stacks(list(map(Path, file.split(","))), settings)
     from simswarm.scenario.loading.load import check as scenario_problems
-    from simswarm.scenario.loading.load import read
+    from simswarm.scenario.loading.load import read_scenario
 
-    reading, _ = read(path, settings)
+    reading, _ = read_scenario(path, settings)
     if reading is not None and reading.scenario.hunt is not None:
         from simswarm.hunt.planfile import check as hunt_problems
 
@@ -89,43 +103,45 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
     return scenario_problems(path, settings)
 
 
-def _print(found: dict[str, list[Problem]]) -> None:
-    for file, problems in found.items():
+def _print_problems(problems_by_file: dict[str, list[Problem]]) -> None:
+    for file, problems in problems_by_file.items():
         for problem in problems:
             put(*problem.text().splitlines())
         errors = sum(problem.is_error for problem in problems)
         warnings = len(problems) - errors
         if not problems:
-            put(f"{file}: fine")
+            put(f"{file}: OK")
         elif not state.quiet:
             put(f"{file}: {plural(errors, 'error')}, {plural(warnings, 'warning')}")
 
 
-def _put_for_pipeline(found: dict[str, list[Problem]]) -> None:
-    from simswarm.report.pipeline import Outcome, of_problem
+def _print_problems_for_ci(problems_by_file: dict[str, list[Problem]]) -> None:
+    from simswarm.report.pipeline import Outcome, problem_to_outcome
 
     outcomes = [
         outcome
-        for file, problems in found.items()
-        for outcome in [*map(of_problem, problems)] or [Outcome(file, "passed")]
+        for file, problems in problems_by_file.items()
+        for outcome in [*map(problem_to_outcome, problems)] or [Outcome(file, "passed")]
     ]
-    put_outcomes("simswarm check", outcomes)
+    print_outcomes("simswarm check", outcomes)
 
 
-def _report(found: dict[str, list[Problem]], errors: int) -> dict[str, Any]:
-    problems = [problem for per_file in found.values() for problem in per_file]
+def _encode_report(problems_by_file: dict[str, list[Problem]], errors: int) -> dict[str, Any]:
+    problems = [problem for per_file in problems_by_file.values() for problem in per_file]
     return {
-        "files": list(found),
+        "files": list(problems_by_file),
         "errors": errors,
         "warnings": len(problems) - errors,
         "problems": [problem.to_json() for problem in problems],
     }
 
 
-def _explain(code: str) -> None:
-    from simswarm.scenario.text.codes import explain
+def _print_code_explanation(code: str) -> None:
+    from simswarm.scenario.text.codes import explain_code
 
-    text = explain(code)
+    text = explain_code(code)
     if text is None:
-        raise InvalidUsage(f"there is no code {code}")
-    put_result({"code": code.upper(), "text": text}, lambda: put_text(f"{code.upper()}: {text}"))
+        raise InvalidUsage(f"unknown error code {code}; expected a code such as E110")
+    print_result(
+        {"code": code.upper(), "text": text}, lambda: print_text(f"{code.upper()}: {text}")
+    )

@@ -1,8 +1,7 @@
-"""Saves and prints the counterexamples that a hunt finds, while they are being shrunk.
+"""Saves and prints the counterexamples that a hunt finds.
 
-    saving ──on_text──> the smallest file so far ──> Ctrl-C loses nothing
-
-Not here: the search (`cli/hunt.py`), shrinking (`hunt/shrinker.py`).
+The smallest counterexample so far is saved at every step of shrinking, so Ctrl-C loses nothing. The
+search is started in `cli/hunt.py`, and shrinking is implemented in `hunt/shrinker.py`.
 """
 
 from __future__ import annotations
@@ -12,10 +11,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from simswarm.cli.progress import activity
-from simswarm.cli.state import put, put_detail
-from simswarm.files.userfiles import ByProduct, write_file
-from simswarm.swarm.base.printable import printable_inline
+from simswarm.cli.progress import show_spinner
+from simswarm.cli.state import print_detail, put
+from simswarm.files.userfiles import OptionalOutput, write_file
+from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -24,117 +23,131 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def saving(path: Path) -> Iterator[OnText]:
-    """Yield a function that writes the smallest file so far, and shows how far the search is."""
+def track_shrinking_progress(path: Path) -> Iterator[OnText]:
+    """Yield a callback that saves the smallest counterexample so far and shows the progress."""
 
     def save(text: str, runs: int) -> None:
-        with ByProduct("the counterexample"):
+        with OptionalOutput("the counterexample"):
             write_file(path, text)
-        lines = text.count("\n- ") + text.count("\n  - ")
-        show(f"shrinking: {plural(lines, 'line')} left after {plural(runs, 'run')}")
+        entries = text.count("\n- ") + text.count("\n  - ")
+        remaining = plural(entries, "list entry", "list entries")
+        show(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")
 
-    with activity("shrinking") as show:
+    with show_spinner("shrinking") as show:
         yield save
 
 
-def header_comment(found: Counterexample, name: str) -> str:
-    """Return the comment at the top of a counterexample's file: the violation, and the command that
-    reproduces it."""
+def format_header_comment(counterexample: Counterexample, name: str) -> str:
+    """Return the header of a counterexample file: the violation and how to reproduce it."""
     from simswarm import __version__
 
     lines = [
-        f"Found by simswarm {__version__} at seed {found.seed}: {found.invariant}.",
-        f"See it: simswarm run {name}   (exit code 1)",
+        f"Found by simswarm {__version__} at seed {counterexample.seed}: "
+        f"{counterexample.invariant}.",
+        f"Reproduce: simswarm run {name}   (exit code 1)",
     ]
-    if found.necessary:
+    if counterexample.necessary:
         unnecessary = [
-            words for words, needed in zip(found.faults, found.necessary, strict=True) if not needed
+            description
+            for description, needed in zip(
+                counterexample.faults, counterexample.necessary, strict=True
+            )
+            if not needed
         ]
         lines.append(
-            "Without any one of its faults and events it is gone."
+            "Every fault and event is necessary for the failure."
             if not unnecessary
             else "Not necessary: " + "; ".join(unnecessary)
         )
-    return "".join(f"# {printable_inline(line)}\n" for line in lines)
+    return "".join(f"# {escape_for_single_line(line)}\n" for line in lines)
 
 
-def save_counterexample(found: Counterexample, path: Path) -> Path | None:
-    """Write a counterexample's file, and return its path; None if it can't be saved."""
-    with ByProduct("the counterexample"):
-        write_file(path, header_comment(found, str(path)) + found.text)
+def save_counterexample(counterexample: Counterexample, path: Path) -> Path | None:
+    """Write a counterexample to `path`, and return the path, or None if it can't be saved."""
+    with OptionalOutput("the counterexample"):
+        write_file(path, format_header_comment(counterexample, str(path)) + counterexample.text)
         return path
     return None
 
 
-def rerun(found: Counterexample, path: Path | None) -> Run:
-    """Run a counterexample: from its file if it was saved, so that line numbers refer to that."""
+def rerun_counterexample(counterexample: Counterexample, path: Path | None) -> Run:
+    """Run a counterexample, from its file if it was saved, so that line numbers match the file."""
     from simswarm.api import run
 
-    return run(path or found.text)
+    return run(path or counterexample.text)
 
 
-def save_page(done: Run, path: Path) -> Path | None:
-    """Write the page of a counterexample beside its file; return None if it can't be saved."""
-    from simswarm.cli.show import run_command
-    from simswarm.report.viewer import raft_page, swarm_page
+def save_page(finished_run: Run, path: Path) -> Path | None:
+    """Save a counterexample's HTML page next to its file. Return its path, or None on failure."""
+    from simswarm.cli.show import format_run_command
+    from simswarm.report.viewer import build_raft_page, build_swarm_page
 
-    done.command = run_command(path)
-    recording = done.recording()
-    has_steps = done.scenario.hunt is not None and recording.has_raft_steps
-    page = raft_page(recording) if has_steps else swarm_page(recording)
-    with ByProduct("the counterexample's page"):
+    finished_run.command = format_run_command(path)
+    recording = finished_run.recording()
+    has_steps = finished_run.scenario.hunt is not None and recording.has_raft_steps
+    page = build_raft_page(recording) if has_steps else build_swarm_page(recording)
+    with OptionalOutput("the counterexample's page"):
         return page.save(path.with_suffix(".html"))
     return None
 
 
-def print_story(found: Counterexample, path: Path | None) -> None:
-    """Print the story of the smallest failing run and its necessary faults, and save its page."""
+def print_story(counterexample: Counterexample, path: Path | None) -> None:
+    """Print the timeline of the minimal failing run, and save the run as an HTML page.
+
+    The output includes the faults that are necessary for the failure.
+    """
     from simswarm.cli import show
 
-    done = rerun(found, path)
-    page = None if path is None else save_page(done, path)
-    show.header(done.scenario, done.seed)
-    for words, needed in zip(found.faults, found.necessary, strict=False):
-        put_detail(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
-    put_detail()
-    show.story(done.story_lines())
-    if done.scenario.hunt is not None:
+    finished_run = rerun_counterexample(counterexample, path)
+    page = None if path is None else save_page(finished_run, path)
+    show.print_header(finished_run.scenario, finished_run.seed)
+    for description, needed in zip(counterexample.faults, counterexample.necessary, strict=False):
+        print_detail(f"  {'necessary    ' if needed else 'not necessary'}  {description}")
+    print_detail()
+    show.print_run_story(finished_run.story_lines())
+    if finished_run.scenario.hunt is not None:
         from simswarm.report.viewer.narrative import Transcript, narrate
-        from simswarm.report.viewer.raft_trace import raft_steps
+        from simswarm.report.viewer.raft_trace import extract_raft_steps
 
         # Only the recording has the full trace, with every message.
-        steps = narrate(Transcript(raft_steps(done.recording().records)), found.message)
-        for line in ("what the members did", *steps, ""):
-            put_detail(line, wrap=False)
-    show.verdicts(done)
-    outcome = f"{sum(found.necessary)} of them necessary"
-    if found.is_unfinished:
-        outcome = "when the time for shrinking was over (--shrink-for)"
+        steps = narrate(
+            Transcript(extract_raft_steps(finished_run.recording().records)), counterexample.message
+        )
+        for line in ("steps of the Raft members", *steps, ""):
+            print_detail(line, wrap=False)
+    show.print_verdicts(finished_run)
+    outcome = f"{sum(counterexample.necessary)} of them necessary"
+    if counterexample.is_unfinished:
+        outcome = "when shrinking reached its time limit (--shrink-for)"
     put(
-        f"{found.original_count} faults and events at first, {len(found.faults)} left after "
-        f"{plural(found.runs, 'more run')}, {outcome}"
+        f"{counterexample.original_count} faults and events initially, "
+        f"{len(counterexample.faults)} left after "
+        f"{plural(counterexample.runs, 'more run')}, {outcome}"
     )
     if page is not None:
         put(f"page   {page}")
     if path is None:
-        put("the counterexample wasn't saved; this is its scenario:", *found.text.splitlines())
+        put(
+            "the counterexample wasn't saved; this is its scenario:",
+            *counterexample.text.splitlines(),
+        )
     else:
-        put(f"again  {show.run_command(path)}")
+        put(f"again  {show.format_run_command(path)}")
 
 
-def to_json(found: Counterexample, path: Path | None) -> dict[str, Any]:
+def encode_counterexample(counterexample: Counterexample, path: Path | None) -> dict[str, Any]:
     """Return a counterexample as JSON."""
     return {
-        "seed": found.seed,
-        "invariant": found.invariant,
-        "message": found.message,
-        "at": found.at / 1e9,
-        "digest": found.digest,
-        "faults_drawn": found.original_count,
-        "faults_left": len(found.faults),
-        "faults": list(found.faults),
-        "necessary": list(found.necessary),
-        "runs_to_shrink": found.runs,
-        "shrinking_unfinished": found.is_unfinished,
+        "seed": counterexample.seed,
+        "invariant": counterexample.invariant,
+        "message": counterexample.message,
+        "at": counterexample.at / 1e9,
+        "digest": counterexample.digest,
+        "faults_drawn": counterexample.original_count,
+        "faults_left": len(counterexample.faults),
+        "faults": list(counterexample.faults),
+        "necessary": list(counterexample.necessary),
+        "runs_to_shrink": counterexample.runs,
+        "shrinking_unfinished": counterexample.is_unfinished,
         "file": None if path is None else str(path),
-    } | ({"text": found.text} if path is None else {})
+    } | ({"text": counterexample.text} if path is None else {})

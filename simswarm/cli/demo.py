@@ -1,4 +1,4 @@
-"""`simswarm demo`: run a shipped scenario, for new users."""
+"""`simswarm demo`: runs a built-in example scenario."""
 
 from __future__ import annotations
 
@@ -8,47 +8,65 @@ from typing import Annotated
 
 import typer
 
-from simswarm.cli.exits import VERDICTS, InvalidUsage, guarded
-from simswarm.cli.run import PREDICT, Stopped, perform, report
-from simswarm.cli.state import put_detail, put_result, put_text
+from simswarm.cli.exits import VERDICTS, InvalidUsage, handle_errors
+from simswarm.cli.run import PREDICT, RunStoppedEarly, run_with_progress, save_and_report_run
+from simswarm.cli.state import print_result, print_text
 
 
-@guarded
+@handle_errors
 def demo(
-    name: Annotated[str | None, typer.Argument(help="The scenario; see --list.")] = None,
-    list: Annotated[bool, typer.Option("--list", help="List the shipped scenarios.")] = False,
-    seed: Annotated[int | None, typer.Option(min=0)] = None,
+    name: Annotated[
+        str | None,
+        typer.Argument(metavar="NAME", help="The name of a built-in scenario; see --list."),
+    ] = None,
+    list: Annotated[bool, typer.Option("--list", help="List the built-in scenarios.")] = False,
+    seed: Annotated[
+        int | None,
+        typer.Option(
+            min=0, metavar="N", help="Use this random seed instead of the scenario's seed."
+        ),
+    ] = None,
     predict: PREDICT = False,
 ) -> None:
-    """Run a shipped scenario and tell its story."""
-    from simswarm.scenario.loading.load import load_scenario
-    from simswarm.scenario.shipped import DEMO, shipped_scenarios
+    """Run a built-in example scenario.
 
-    shipped = shipped_scenarios()
+    Example:
+        simswarm demo --list
+        simswarm demo leader-crash --predict
+    """
+    from simswarm.files.problems import did_you_mean
+    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.shipped import DEMO, list_shipped_scenarios
+
+    shipped = list_shipped_scenarios()
     if list:
-        _list(shipped)
+        _print_scenarios(shipped)
         return
     chosen = name or DEMO
     if chosen not in shipped:
-        raise InvalidUsage(f"there is no demo '{chosen}'; there are: {', '.join(shipped)}")
+        problem = f"unknown demo '{chosen}'; expected one of: {', '.join(shipped)}"
+        hint = did_you_mean(chosen, shipped)
+        raise InvalidUsage(f"{hint} ({problem})" if hint else problem)
     scenario = load_scenario(shipped[chosen], runnable=True)
     try:
-        done = perform(scenario, seed, None, predict=predict)
-    except Stopped as stopped:
-        report(stopped.run, [chosen], None, {})
+        finished_run = run_with_progress(scenario, seed, None, predict=predict)
+    except RunStoppedEarly as stopped:
+        save_and_report_run(stopped.run, [chosen], None, {})
         raise
-    report(done, [chosen], None, {}, predict=predict)
-    put_detail(f"  try it    simswarm run {chosen} --set cluster.managers=5 --seed 2", wrap=False)
+    managers = 7 if scenario.cluster.managers == 5 else 5
+    next_steps = [f"  try it    simswarm run {chosen} --set cluster.managers={managers} --seed 2"]
     others = [other for other in shipped if other != chosen]
     if others:
-        put_detail(
-            f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)", wrap=False
-        )
-    raise typer.Exit(VERDICTS[done.verdict])
+        next_steps.append(f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)")
+    save_and_report_run(finished_run, [chosen], None, {}, predict=predict, next_steps=next_steps)
+    raise typer.Exit(VERDICTS[finished_run.verdict])
 
 
-def _list(shipped: dict[str, Path]) -> None:
-    """Print the scenarios by folder, each with its question or else its title."""
+def _print_scenarios(shipped: dict[str, Path]) -> None:
+    """Print the built-in scenarios, grouped by directory.
+
+    Each is shown with its `question` field or, if it has none, its title.
+    """
     from simswarm.scenario.loading.load import load_scenario
 
     scenarios = {name: load_scenario(path) for name, path in shipped.items()}
@@ -61,4 +79,4 @@ def _list(shipped: dict[str, Path]) -> None:
         ]
         groups.append("\n".join([folder, *rows]))
     titles = {name: scenario.title for name, scenario in scenarios.items()}
-    put_result(titles, lambda: put_text(*"\n\n".join(groups).splitlines()))
+    print_result(titles, lambda: print_text(*"\n\n".join(groups).splitlines()))

@@ -1,6 +1,6 @@
 """Exit codes, and the translation of exceptions into them.
 
-0 all held · 1 an expectation or invariant failed · 2 bad usage or file · 3 undecided
+0 passed · 1 an expectation or invariant failed · 2 bad usage or file · 3 undecided
 4 bug in simswarm · 5 not deterministic · 6 live refused or unreachable · 130 interrupted
 """
 
@@ -21,8 +21,8 @@ import typer
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
     discard_output,
-    put_json,
-    put_outcomes,
+    print_json,
+    print_outcomes,
     split_message,
     state,
     warn,
@@ -41,11 +41,11 @@ P = ParamSpec("P")
 
 
 class InvalidUsage(Exception):
-    """A command got invalid arguments or files; the exit code is 2."""
+    """Raised when a command receives invalid arguments or input files. The exit code is 2."""
 
 
 class RunCrashed(Exception):
-    """simswarm itself failed during a run; `saved` is the path of the partial bundle."""
+    """Raised when an internal error aborts a run. `saved` is the path of the partial bundle."""
 
     def __init__(self, cause: Exception, saved: str | None) -> None:
         super().__init__(str(cause))
@@ -54,7 +54,7 @@ class RunCrashed(Exception):
 
 
 def refuse_options(reason: str, options: Mapping[str, object]) -> None:
-    """Refuse options that would otherwise be ignored.
+    """Raise a usage error if the user passed any of the given options, which would have no effect.
 
     Args:
         reason: Why the options have no effect.
@@ -68,7 +68,7 @@ def refuse_options(reason: str, options: Mapping[str, object]) -> None:
         raise InvalidUsage(f"{reason}; leave out {', '.join(given)}")
 
 
-def guarded(command: Callable[P, None]) -> Callable[P, None]:
+def handle_errors(command: Callable[P, None]) -> Callable[P, None]:
     """Decorate a command: protect its input files, and turn exceptions into exit codes."""
 
     @functools.wraps(command)
@@ -77,19 +77,19 @@ def guarded(command: Callable[P, None]) -> Callable[P, None]:
             # commands warn of private files themselves, before the run
             quiet = warnings.catch_warnings(action="ignore", category=PrivateFileWarning)
             with needed_by(f"simswarm {command.__name__}"), quiet, protecting_inputs():
-                _print_unsaved_files()
+                _install_not_saved_warning_printer()
                 command(*args, **kwargs)
         except typer.Exit:
             raise
         except KeyboardInterrupt:
-            _end(INTERRUPTED, "interrupted")
+            _print_error_and_exit(INTERRUPTED, "interrupted")
         except Exception as error:
             _exit_with_error(error)
 
     return run
 
 
-def _print_unsaved_files() -> None:
+def _install_not_saved_warning_printer() -> None:
     """Print each distinct `NotSavedWarning` as a plain line, until `catch_warnings` ends."""
     show_other = warnings.showwarning
     printed: set[str] = set()
@@ -106,7 +106,7 @@ def _print_unsaved_files() -> None:
 
 
 @contextlib.contextmanager
-def sigterm_interrupts() -> Iterator[None]:
+def interrupt_on_sigterm() -> Iterator[None]:
     """Treat SIGTERM like Ctrl-C in this block."""
 
     def interrupt(number: int, frame: object) -> NoReturn:
@@ -115,11 +115,11 @@ def sigterm_interrupts() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = signal.signal(signal.SIGTERM, interrupt)
+    previous_handler = signal.signal(signal.SIGTERM, interrupt)
     try:
         yield
     finally:
-        signal.signal(signal.SIGTERM, before)
+        signal.signal(signal.SIGTERM, previous_handler)
 
 
 def _exit_with_error(error: Exception) -> NoReturn:
@@ -127,23 +127,22 @@ def _exit_with_error(error: Exception) -> NoReturn:
 
     match error:
         case InvalidUsage():
-            _end(USAGE, f"error: {error}")
+            _print_error_and_exit(USAGE, f"error: {error}")
         case ScenarioError() | Unsupported():
-            _end(USAGE, error.message, getattr(error, "problems", ()))
+            _print_error_and_exit(USAGE, error.message, getattr(error, "problems", ()))
         case SimswarmError(code="failed precondition"):
-            _end(USAGE, f"error: {error.message}")
+            _print_error_and_exit(USAGE, f"error: {error.message}")
         case RunCrashed(cause=cause, saved=saved):
             _report_bug(cause, saved, verbose=state.verbose)
         case OSError():
             _abandon_unwritable_stdout()
-            _end(USAGE, f"error: {describe_os_error(error)}")
+            _print_error_and_exit(USAGE, f"error: {describe_os_error(error)}")
         case _:
             _report_bug(error, None, verbose=state.verbose)
 
 
 def _abandon_unwritable_stdout() -> None:
-    """Discard output that can't be written; otherwise the interpreter fails on it again at its
-    end."""
+    """Discard buffered output that can't be written, so that Python doesn't fail on it at exit."""
     try:
         sys.stdout.flush()
     except OSError:
@@ -159,31 +158,31 @@ def _report_bug(error: Exception, saved: str | None, *, verbose: bool) -> NoRetu
         lines.append("run again with -v for the traceback")
     if saved:
         lines.append(f"saved {saved}: please report it with this file")
-    _end(BUG, "\n".join(lines))
+    _print_error_and_exit(BUG, "\n".join(lines))
 
 
-def _end(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
-    """Print the error for people, and as JSON if that is requested; then exit."""
+def _print_error_and_exit(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
+    """Print an error to stderr, and in the requested machine-readable format; then exit."""
     # Problems have escaped the values that they quote.
     warn(*(text.rstrip().splitlines() if problems else split_message(text)))
-    put_failure(code, text, problems)
+    print_failure(code, text, problems)
     raise typer.Exit(code)
 
 
-def put_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
-    """Print the result of a command that has failed, if a format for programs is requested."""
-    if state.format == "text" or state.answered:
+def print_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
+    """Print a command's failure in the requested machine-readable format, if there is one."""
+    if state.format == "text" or state.has_printed_result:
         return
     if state.format in PIPELINE_FORMATS:
-        from simswarm.report.pipeline import Outcome, of_problem
+        from simswarm.report.pipeline import Outcome, problem_to_outcome
 
         failure = Outcome("simswarm", "undecided", text.strip())
-        put_outcomes("simswarm", [*map(of_problem, problems)] or [failure])
+        print_outcomes("simswarm", [*map(problem_to_outcome, problems)] or [failure])
     else:
-        answer: dict[str, Any] = {"error": text.strip(), "exit_code": code}
+        result: dict[str, Any] = {"error": text.strip(), "exit_code": code}
         if problems:
-            answer["problems"] = [problem.to_json() for problem in problems]
-        put_json(answer)
+            result["problems"] = [problem.to_json() for problem in problems]
+        print_json(result)
     # an unwritable stdout has been reported already
     with contextlib.suppress(OSError):
         sys.stdout.flush()

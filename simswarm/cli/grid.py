@@ -29,7 +29,9 @@ _PUNCTUATION = re.compile(r""""[^"]*"|'[^']*'|[][{},]""")
 def read_grid(
     options: Sequence[str], scenario: Scenario, fixed: Container[str]
 ) -> dict[str, list[str]]:
-    """Return the values of each path, written as `--set` takes them.
+    """Parse the `--grid` options into a mapping from each setting's path to its values.
+
+    The values are in `--set` syntax.
 
     Args:
         options: The arguments of all `--grid` options.
@@ -54,7 +56,7 @@ def read_grid(
             raise InvalidUsage(f"--grid {path}: a value is empty; {_EXPECTED}")
         if len(set(grid[path])) < len(grid[path]):
             raise InvalidUsage(f"--grid {path}: a value is given twice; list each value once")
-    _check_cells(grid, scenario)
+    _validate_grid_combinations(grid, scenario)
     return grid
 
 
@@ -72,28 +74,33 @@ def _split_values(text: str) -> list[str]:
     return [*values, text[start:].strip()]
 
 
-def _check_cells(grid: dict[str, list[str]], scenario: Scenario) -> None:
-    """Load every combination, so that an error points at `--grid` and the wrong value."""
-    from simswarm.analysis.sweep.job import cells
+def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) -> None:
+    """Validate every combination of grid values by loading the scenario with it.
+
+    This lets errors name the offending `--grid` value.
+    """
+    from simswarm.analysis.sweep.job import expand_grid
     from simswarm.analysis.sweep.sweep import check_run_count
-    from simswarm.scenario.loading.load import load_changed
-    from simswarm.scenario.loading.write import lock
-    from simswarm.scenario.text.settings import BadPath, FlagValue, parse_setting
+    from simswarm.scenario.loading.load import load_locked_with_overrides
+    from simswarm.scenario.loading.write import format_locked_scenario
+    from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
 
     check_run_count(grid, seed_count=1)
-    text, folder = lock(scenario), Path(scenario.file).parent
+    text, folder = format_locked_scenario(scenario), Path(scenario.file).parent
     try:
         parsed = {
             path: [parse_setting(f"{path}={value}")[1] for value in values]
             for path, values in grid.items()
         }
-    except BadPath as error:
+    except SettingPathError as error:
         raise InvalidUsage(f"--grid: {error.message} ({error.hint})") from None
-    for cell in cells(grid):
+    for cell in expand_grid(grid):
         settings = {
             path: FlagValue(cell.settings[path], "--grid", f"{path}={value}")
             for path, value in cell.values
         }
-        load_changed(text, settings, folder)
-    # Grids have rules of their own: a secret is refused, because the tables would show it.
-    load_changed(text, {"sweep.grid": FlagValue(parsed, "--grid", ", ".join(grid))}, folder)
+        load_locked_with_overrides(text, settings, folder)
+    # Grids have additional rules: a secret is refused, because the tables would show it.
+    load_locked_with_overrides(
+        text, {"sweep.grid": FlagValue(parsed, "--grid", ", ".join(grid))}, folder
+    )

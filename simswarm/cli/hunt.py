@@ -1,7 +1,6 @@
-"""`simswarm hunt`: runs with random faults until an invariant is violated, and shrinks the failing
-run.
+"""`simswarm hunt`: fuzzing with fault injection, followed by shrinking of the failing runs.
 
-Not here: saving and printing counterexamples (`counterexamples.py`).
+Counterexamples are saved and printed in `counterexamples.py`.
 """
 
 from __future__ import annotations
@@ -22,21 +21,22 @@ from simswarm.cli.exits import (
     OK,
     UNDECIDED,
     InvalidUsage,
-    guarded,
-    put_failure,
-    sigterm_interrupts,
+    handle_errors,
+    interrupt_on_sigterm,
+    print_failure,
 )
-from simswarm.cli.progress import activity, time_left
-from simswarm.cli.run import duration_option, overrides
-from simswarm.cli.show import warn_of_files
-from simswarm.cli.state import put_detail, put_json, put_text, say, state, warn
+from simswarm.cli.progress import format_time_left, show_spinner
+from simswarm.cli.run import build_overrides, parse_duration_option
+from simswarm.cli.show import print_file_warnings
+from simswarm.cli.state import print_detail, print_json, print_status, print_text, state, warn
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import check_outputs, make_subfolder
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.hunt.search import Search, Totals
-    from simswarm.hunt.swarm.target import Swarm
+    from simswarm.hunt.swarm.target import SwarmTarget
     from simswarm.hunt.target import Counterexample, Target
     from simswarm.scenario.model import Scenario
 
@@ -49,51 +49,94 @@ MAX_SHRUNK = 10
 
 FILE = Annotated[
     str | None,
-    typer.Argument(help="A scenario whose whole swarm is hunted; without: managers alone."),
+    typer.Argument(
+        metavar="FILE",
+        help="The scenario to inject faults into. If omitted, only the managers' Raft layer "
+        "is tested.",
+    ),
 ]
 PROFILE = Annotated[
     str,
     typer.Option(
-        help="Faults to draw: swarm (all of them), process, network, disk, clock, churn, calm "
-        "(none); of managers alone also elections, replication, snapshots, membership, reads, "
-        "leases, clocks, transfer, basic, uniform (the last two to compare with)."
+        "--profile",
+        metavar="PROFILE",
+        help="The faults to inject: no-faults, swarm (all kinds), process, network, disk, "
+        "clock, churn; without FILE, also: elections, replication, snapshots, "
+        "membership, reads, leases, clocks, transfer, basic, uniform (the last two are "
+        "baselines for comparison).",
     ),
 ]
 SEEDS = Annotated[
-    str | None, typer.Option(help="N: seeds 1..N; or A..B. Default: 1..1000, or the budget.")
+    str | None,
+    typer.Option(
+        metavar="N|A..B",
+        help="Run seeds 1 to N, or A to B. Default: 1..1000, or unlimited with --budget.",
+    ),
 ]
-BUDGET = Annotated[str | None, typer.Option(help="Stop after this time, such as 60s or 10m.")]
+BUDGET = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DURATION", help="Stop after this much wall-clock time, such as 60s or 10m."
+    ),
+]
 MUTANT = Annotated[
-    str, typer.Option(help="Without FILE: plant this bug of consensus first; `list` shows all.")
+    str,
+    typer.Option(
+        metavar="ID",
+        help="Plant this consensus bug to test the hunt itself; 'list' prints all IDs. Not "
+        "with FILE.",
+    ),
 ]
 SET = Annotated[
-    list[str] | None, typer.Option("--set", help="With FILE: PATH=VALUE in it, as in run.")
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="PATH=VALUE",
+        help="Override a setting of FILE, such as cluster.managers=5. Repeatable.",
+    ),
 ]
 BETWEEN = Annotated[
-    str | None, typer.Option(help="With FILE: when faults may happen, such as 20s..2m.")
+    str | None,
+    typer.Option(
+        metavar="START..END",
+        help="Inject faults only in this time window, such as 20s..2m. Requires FILE.",
+    ),
 ]
 KEEP_QUORUM = Annotated[
     bool,
     typer.Option(
         "--keep-quorum/--no-quorum",
-        help="With FILE: whether a majority of the managers always stays up and connected.",
+        help="Keep a majority of the managers up and connected, or allow the loss of quorum. "
+        "Requires FILE.",
     ),
 ]
 SHRINK_FOR = Annotated[
-    str, typer.Option(help="With FILE: shrink a failure for this time at most, and keep the best.")
+    str,
+    typer.Option(
+        metavar="DURATION",
+        help="Time limit for shrinking a failure of FILE; the smallest result so far is kept.",
+    ),
 ]
 KEEP_GOING = Annotated[
-    bool, typer.Option("--keep-going", help="Collect distinct violations, not just the first.")
+    bool,
+    typer.Option(
+        "--keep-going",
+        help="Continue after the first violation, and collect all distinct violations.",
+    ),
 ]
 FRESH = Annotated[
-    bool, typer.Option("--fresh", help="Start over instead of resuming a stopped hunt.")
+    bool, typer.Option("--fresh", help="Start over instead of resuming an interrupted hunt.")
 ]
 OUT = Annotated[
-    Path | None, typer.Option(help=f"Folder for what is found, and the journal; default {HUNTS}.")
+    Path | None,
+    typer.Option(
+        metavar="DIR",
+        help=f"Save counterexamples and the progress journal in this directory. Default: {HUNTS}.",
+    ),
 ]
 
 
-@guarded
+@handle_errors
 def hunt(
     file: FILE = None,
     profile: PROFILE = "swarm",
@@ -113,54 +156,62 @@ def hunt(
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
 ) -> None:
-    """Search for bugs with random faults, and shrink the runs that fail.
+    """Search for bugs by fuzzing with fault injection.
 
-    Without FILE, only managers run: Raft, its log and its disk under load. With FILE, that
-    scenario's whole swarm runs with added faults; its expectations and all invariants must hold,
-    and the swarm must recover. `simswarm hunt control-plane` draws the scenarios, too.
+    Injects random faults into many runs, and shrinks a failing run to a minimal scenario file,
+    which `simswarm run` reproduces exactly.
 
-    A failure is saved as a scenario file, which `simswarm run` reproduces exactly. The same command
-    resumes a hunt that was stopped (Ctrl-C, SIGTERM, --budget).
+    With FILE, faults are added to that scenario: its expectations must pass, all invariants must
+    hold, and the swarm must recover. Without FILE, only the managers run, to test Raft and its
+    storage under load. `simswarm hunt control-plane` also generates random scenarios.
+
+    To resume a hunt that was stopped (Ctrl-C, SIGTERM, --budget), repeat the command.
+
+    Example:
+        simswarm hunt --budget 60s
+        simswarm hunt scenario.yaml --profile network --seeds 200
     """
     if mutant == "list":
         _list_mutants()
         return
-    for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
-    for_files |= {"--between": between, "--no-quorum": not keep_quorum}
+    file_options: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
+    file_options |= {"--between": between, "--no-quorum": not keep_quorum}
     if mutant:
         _require_known_mutant(mutant)
     can_recover = True
     if file is None:
-        for flag, value in for_files.items():
+        for flag, value in file_options.items():
             if value:
-                raise InvalidUsage(f"{flag} goes with a FILE")
-        target = _managers(profile, mutant)
+                raise InvalidUsage(f"{flag} requires a scenario FILE")
+        target = _build_managers_target(profile, mutant)
     else:
         if mutant:
-            raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
-        given = overrides(set, env, env_file)
-        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, out)
-        target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
-    limit = _budget(budget)
-    first, last = _range(seeds, endless=limit is not None)
-    from simswarm.hunt.search import Search, journal_folder
-    from simswarm.runner.journal import default_journal_folder, locked_folder
+            raise InvalidUsage(f"--mutant {mutant} only applies to a hunt without FILE")
+        settings = build_overrides(set, env, env_file)
+        swarm, can_recover = _build_swarm_target(file, profile, settings, between, keep_quorum, out)
+        target = replace(
+            swarm, shrink_seconds=parse_duration_option(shrink_for, "--shrink-for") / 1e9
+        )
+    limit = _parse_budget(budget)
+    first, last = _choose_seed_range(seeds, endless=limit is not None)
+    from simswarm.hunt.search import Search, get_journal_directory
+    from simswarm.runner.journal import lock_default_directory, lock_directory
 
     root = out or HUNTS
-    folder = journal_folder(target, first, last, root)
+    folder = get_journal_directory(target, first, last, root)
     if out is not None:
         make_subfolder(out, folder.name)
     with (
-        locked_folder(folder)
+        lock_directory(folder)
         if out
-        else default_journal_folder(folder, root, fresh=fresh) as locked
+        else lock_default_directory(folder, root, fresh=fresh) as locked
     ):
         journals = None if locked is None else root
         search = Search(target, first, last, limit, keep_going, journals, fresh, can_recover)
-        _search(search, executor, scheduler, workers, root)
+        _run_search(search, executor, scheduler, workers, root)
 
 
-# ── what is asked for ────────────────────────────────────────────────────────────────────────
+# ── parsing the options ──────────────────────────────────────────────────────────────────────
 
 
 def _require_known_mutant(mutant: str) -> None:
@@ -168,59 +219,68 @@ def _require_known_mutant(mutant: str) -> None:
     from simswarm.hunt.mutants import MUTANTS
 
     if mutant.upper() not in MUTANTS:
-        hints = "--mutant list shows all", did_you_mean(mutant.upper(), MUTANTS)
+        hints = "--mutant list shows all IDs", did_you_mean(mutant.upper(), MUTANTS)
         raise InvalidUsage(
-            f"--mutant: expected the id of a planted bug of consensus, found '{mutant}'; "
+            f"--mutant: expected the id of a planted consensus bug, found '{mutant}'; "
             + "; ".join(filter(None, hints))
         )
 
 
-def _managers(profile: str, mutant: str) -> Target:
+def _build_managers_target(profile: str, mutant: str) -> Target:
     from simswarm.hunt.raft.draw import PROFILES
-    from simswarm.hunt.target import Managers
+    from simswarm.hunt.target import ManagersTarget
 
-    _require_known("--profile", profile, PROFILES)
-    return Managers(profile, mutant.upper())
+    _require_valid_choice("--profile", profile, PROFILES)
+    return ManagersTarget(profile, mutant.upper())
 
 
-def _swarm(
+def _build_swarm_target(
     file: str,
     profile: str,
-    given: dict[str, Any],
+    settings: dict[str, Any],
     between: str | None,
     keep_quorum: bool,
     out: Path | None,
-) -> tuple[Swarm, bool]:
-    """Return a file's target, and whether its swarm can recover from the file's own events."""
-    from simswarm.hunt.swarm.target import PROFILES, Swarm
+) -> tuple[SwarmTarget, bool]:
+    """Return the fuzzing target for a scenario file, and whether its swarm can recover.
+
+    Recovery is checked in a run without injected faults.
+    """
+    from simswarm.hunt.swarm.target import PROFILES, SwarmTarget
     from simswarm.scenario.loading.load import load_scenario
-    from simswarm.scenario.loading.write import lock
+    from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    scenario = load_scenario(find_scenario(file), given, runnable=True)
+    scenario = load_scenario(find_scenario(file), settings, runnable=True)
     if scenario.hunt is not None:
-        raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
-    _require_known("--profile", profile, PROFILES)
-    warn_of_files(scenario.origin.file_warnings)
+        raise InvalidUsage(f"{file} is a hunt's counterexample; use: simswarm run {file}")
+    _require_valid_choice("--profile", profile, PROFILES)
+    print_file_warnings(scenario.origin.file_warnings)
     check_outputs({}, out)
-    window = _window(between)
+    window = _parse_window(between)
     can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
-    return Swarm(lock(scenario), profile, keep_quorum, window), can_recover
+    return SwarmTarget(format_locked_scenario(scenario), profile, keep_quorum, window), can_recover
 
 
 def _run_without_faults(scenario: Scenario, file: str) -> bool:
-    """Return True if a scenario's swarm can recover. Refuse one that misses an expectation by
-    itself; any other failure is a bug of the swarm, which the hunt will find and shrink."""
+    """Run a scenario without injected faults, and return True if its swarm can recover.
+
+    Any failure other than a failed expectation is a bug in the swarm, which the hunt will find and
+    shrink.
+
+    Raises:
+        InvalidUsage: An expectation fails even without injected faults.
+    """
     from simswarm.hunt.raft.run import NOT_RECOVERABLE
     from simswarm.hunt.swarm.failures import run_scenario
 
-    say(f"running {file} without faults first …")
+    print_status(f"running {file} without faults first …")
     outcome = run_scenario(scenario.model_copy(update={"x_outcome": "checked"}))
     failure = outcome.failure
     if failure is not None and failure.kind == "expectation":
         raise InvalidUsage(
-            f"{file} fails without any fault drawn ({failure.name}: {failure.message}); "
-            f"see it with: simswarm run {file} --set x-outcome=checked"
+            f"{file} fails even without injected faults ({failure.name}: {failure.message}); "
+            f"reproduce it with: simswarm run {file} --set x-outcome=checked"
         )
     # The hunt itself accepts failed commands, because its random faults can break any of them.
     for premise in outcome.run.unmet_premises if outcome.run else ():
@@ -229,33 +289,33 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
     return outcome.to_hunt_outcome().verdict != NOT_RECOVERABLE
 
 
-def _require_known(flag: str, word: str, known: Any) -> None:
+def _require_valid_choice(flag: str, value: str, choices: Any) -> None:
     from simswarm.files.problems import did_you_mean
 
-    if word not in known:
-        hint = did_you_mean(word, known) or f"there are {', '.join(known)}"
-        raise InvalidUsage(f"{flag}: there is no '{word}'; {hint}")
+    if value not in choices:
+        hint = did_you_mean(value, choices) or f"expected one of: {', '.join(choices)}"
+        raise InvalidUsage(f"{flag}: unknown value '{value}'; {hint}")
 
 
-def _window(text: str | None) -> tuple[int, int] | None:
+def _parse_window(text: str | None) -> tuple[int, int] | None:
     if text is None:
         return None
     first, dots, last = text.partition("..")
     if not dots:
-        raise InvalidUsage(f"--between {text}: such as 20s..2m")
-    start, end = duration_option(first, "--between"), duration_option(last, "--between")
+        raise InvalidUsage(f"--between {text}: expected START..END, such as 20s..2m")
+    start, end = parse_duration_option(first, "--between"), parse_duration_option(last, "--between")
     if not start < end:
-        raise InvalidUsage(f"--between {text}: it ends before it begins")
+        raise InvalidUsage(f"--between {text}: the end must be later than the start")
     return start, end
 
 
-def _budget(text: str | None) -> float | None:
+def _parse_budget(text: str | None) -> float | None:
     if text is None:
         return None
-    return duration_option(text, "--budget") / 1e9
+    return parse_duration_option(text, "--budget") / 1e9
 
 
-def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
+def _choose_seed_range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
     if seeds is None:
         return 1, (MAX_SEEDS if endless else SEEDS_WITHOUT_BUDGET)
     chosen = read_seed_range(seeds, start=1)
@@ -268,153 +328,173 @@ def read_seed_range(seeds: str, *, start: int) -> range:
     try:
         low, high = (int(first), int(last)) if dots else (start, start + int(first) - 1)
     except ValueError:
-        raise InvalidUsage(f"--seeds {seeds}: a number, or a range such as 1001..2000") from None
+        raise InvalidUsage(f"--seeds {seeds}: expected N or A..B, such as 1001..2000") from None
     if not 0 <= low <= high:
-        raise InvalidUsage(f"--seeds {seeds}: the first seed must not be above the last")
+        raise InvalidUsage(f"--seeds {seeds}: expected at least one seed, and no negative seeds")
     return range(low, high + 1)
 
 
 def _list_mutants() -> None:
     from simswarm.hunt.mutants import MUTANTS
 
-    every = MUTANTS.values()
+    mutants = MUTANTS.values()
     if state.format != "text":
-        put_json(
+        print_json(
             [
-                {"id": found.id, "mutation": found.mutation, "equivalent": found.equivalent}
-                for found in every
+                {"id": mutant.id, "mutation": mutant.mutation, "equivalent": mutant.equivalent}
+                for mutant in mutants
             ]
         )
         return
-    widest = max(len(found.id) for found in every)
-    for found in every:
-        note = "  (equivalent)" if found.equivalent else ""
-        put_text(f"{found.id:<{widest}}  {found.mutation}{note}")
+    width = max(len(mutant.id) for mutant in mutants)
+    for mutant in mutants:
+        note = "  (equivalent)" if mutant.equivalent else ""
+        print_text(f"{mutant.id:<{width}}  {mutant.mutation}{note}")
 
 
 # ── searching ────────────────────────────────────────────────────────────────────────────────
 
 
-def _search(
+def _run_search(
     search: Search, executor: str, scheduler: str | None, workers: int | None, out: Path
 ) -> None:
     from simswarm.hunt.target import NotReproducible
     from simswarm.runner.executor import open_workers
 
-    _announce(search)
+    _print_search_header(search)
     found: list[tuple[Counterexample, Path | None]] = []
-    with sigterm_interrupts():
+    with interrupt_on_sigterm():
         try:
-            if not search.is_over and not (search.totals.failed and not search.keep_going):
+            if not search.is_complete and not (search.totals.failed and not search.keep_going):
                 pool = open_workers(
                     executor, scheduler, workers, fork=state.owns_process, notify=warn
                 )
-                waits = False
+                should_wait = False
                 try:
-                    with _progress(search) as add:
+                    with _show_progress(search) as add:
                         search.run(pool, pool.count, add)
-                    # a chunk that outlived the answer is of no use any more
-                    waits = search.is_over
+                    # If the search stopped early, don't wait for the remaining chunks.
+                    should_wait = search.is_complete
                 finally:
-                    pool.shutdown(wait=waits)
-            for seed, invariant, message in search.distinct[:MAX_SHRUNK]:
-                put_detail(f"seed {seed} fails: {invariant}", style="bold red")
-                put_detail(f"  {message}")
-                found.append(_shrink(search.target, seed, out))
+                    pool.shutdown(wait=should_wait)
+            for seed, invariant, message in search.distinct_failures[:MAX_SHRUNK]:
+                print_detail(f"seed {seed} fails: {invariant}", style="bold red")
+                print_detail(f"  {message}")
+                found.append(_shrink_failing_seed(search.target, seed, out))
         except KeyboardInterrupt:
             _print_resume_hint(search, found)
             raise
         except NotReproducible as error:
-            say(f"NOT DETERMINISTIC: {error.message}")
-            put_failure(NOT_DETERMINISTIC, error.message)
+            print_status(f"NOT DETERMINISTIC: {error.message}")
+            print_failure(NOT_DETERMINISTIC, error.message)
             raise typer.Exit(NOT_DETERMINISTIC) from None
-    _report(search, found)
+    _report_search_results(search, found)
 
 
-def _announce(search: Search) -> None:
+def _print_search_header(search: Search) -> None:
     about = search.target.about
     planted = f" with {about['mutant']} planted" if about.get("mutant") else ""
-    what = "managers alone" if "mutant" in about else search.target.label
-    put_detail(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
+    what = "managers only" if "mutant" in about else search.target.label
+    print_detail(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
     if search.totals.runs:
-        say(f"{_done(search.totals)} are done already: going on at seed {search.next_seed}")
+        print_status(
+            f"{_format_totals(search.totals)} are already done; resuming at seed {search.next_seed}"
+        )
 
 
-def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path | None]:
-    """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.counterexamples import save_counterexample, saving
-    from simswarm.hunt.target import Managers
-    from simswarm.runner.journal import short_id
+def _shrink_failing_seed(
+    target: Target, seed: int, out: Path
+) -> tuple[Counterexample, Path | None]:
+    """Shrink the failing scenario of a seed, saving the smallest result after every step."""
+    from simswarm.cli.counterexamples import save_counterexample, track_shrinking_progress
+    from simswarm.hunt.target import ManagersTarget
+    from simswarm.runner.journal import compute_short_id
 
     # Different scenarios may have the same name, as a scenario and its counterexample do.
-    suffix = "" if isinstance(target, Managers) else f"-{short_id(target.about)}"
+    suffix = "" if isinstance(target, ManagersTarget) else f"-{compute_short_id(target.about)}"
     path = out / f"{target.label}{suffix}-{seed}.yaml"
-    if save_counterexample(target.counterexample(seed), path):
-        say(f"saved {path}; shrinking it …")
-    with saving(path) as save:
+    if save_counterexample(target.reproduce_failure(seed), path):
+        print_status(f"saved {path}; shrinking it …")
+    with track_shrinking_progress(path) as save:
         small = target.shrink(seed, save)
     return small, save_counterexample(small, path)
 
 
-def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path | None]]) -> None:
-    put_detail("", f"stopped: {_done(search.totals)}")
-    for _, path in found:
+def _print_resume_hint(
+    search: Search, counterexamples: list[tuple[Counterexample, Path | None]]
+) -> None:
+    print_detail("", f"stopped: {_format_totals(search.totals)}")
+    for _, path in counterexamples:
         if path is not None:
-            put_detail(f"found  {path}", wrap=False)
+            print_detail(f"found  {path}", wrap=False)
     if search.folder is not None:
-        put_detail(
-            f"go on with the same command: it takes up its journal at seed {search.next_seed}"
-        )
+        print_detail(f"repeat the same command to resume at seed {search.next_seed}")
     if state.format != "text":
-        put_json(_json(search) | {"verdict": "interrupted", "exit_code": 130})
+        print_json(_encode_search(search) | {"verdict": "interrupted", "exit_code": 130})
 
 
-def _done(totals: Totals) -> str:
-    return f"{totals.runs:,} hunts, {totals.simulated / 1e9:,.0f} simulated seconds"
+def _format_totals(totals: Totals) -> str:
+    return f"{plural(totals.runs, 'run')}, {totals.simulated / 1e9:,.0f} simulated seconds"
 
 
 # ── reporting ────────────────────────────────────────────────────────────────────────────────
 
 
-def _report(search: Search, found: list[tuple[Counterexample, Path | None]]) -> NoReturn:
-    from simswarm.cli.counterexamples import print_story, rerun, save_page, to_json
+def _report_search_results(
+    search: Search, counterexamples: list[tuple[Counterexample, Path | None]]
+) -> NoReturn:
+    from simswarm.cli.counterexamples import (
+        encode_counterexample,
+        print_story,
+        rerun_counterexample,
+        save_page,
+    )
 
-    if found:
+    if counterexamples:
         search.done.end("violated")
-    elif search.is_over:
-        search.done.end("held")
+    elif search.is_complete:
+        search.done.end("passed")
     if state.format != "text":
         rows = []
-        for counterexample, path in found:
-            page = None if path is None else save_page(rerun(counterexample, path), path)
-            rows.append(to_json(counterexample, path) | {"page": str(page) if page else None})
+        for counterexample, path in counterexamples:
+            page = (
+                None
+                if path is None
+                else save_page(rerun_counterexample(counterexample, path), path)
+            )
+            rows.append(
+                encode_counterexample(counterexample, path) | {"page": str(page) if page else None}
+            )
         if rows:
-            put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
+            print_json(_encode_search(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
-            put_json(_json(search) | {"verdict": _verdict(search)})
+            print_json(_encode_search(search) | {"verdict": _get_hunt_verdict(search)})
     else:
-        for counterexample, path in found:
+        for counterexample, path in counterexamples:
             print_story(counterexample, path)
-        if not found:
+        if not counterexamples:
             _print_no_violation(search)
-    if found:
+    if counterexamples:
         raise typer.Exit(FAILED)
     raise typer.Exit(OK if search.is_decided else UNDECIDED)
 
 
-def _verdict(search: Search) -> str:
-    return "held" if search.is_decided else "undecided"
+def _get_hunt_verdict(search: Search) -> str:
+    return "passed" if search.is_decided else "undecided"
 
 
 def _print_no_violation(search: Search) -> None:
     from simswarm.hunt.swarm.failures import QUIRK, UNMET
 
     totals = search.totals
-    put_text(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
-    put_text(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
+    print_text(
+        f"{_get_hunt_verdict(search)}: {_format_totals(totals)} "
+        f"in {totals.cpu_seconds:.1f} CPU-seconds"
+    )
+    print_text(f"  recovery not checked: {totals.not_recoverable}, undecided: {totals.unknown}")
     if totals.not_recoverable:
-        put_text(
-            f"  recovery wasn't judged in {totals.not_recoverable:,} of {totals.runs:,} hunts: "
+        print_text(
+            f"  recovery wasn't checked in {totals.not_recoverable:,} of {totals.runs:,} runs: "
             "a fault never ends, or no quorum is left"
         )
     counts = sorted(totals.counters.items())
@@ -424,21 +504,22 @@ def _print_no_violation(search: Search) -> None:
     ]
     for name, count in counts:
         if name.startswith(UNMET):
-            put_text(
-                f"  undecided in {count:,} of {totals.runs:,} hunts: {name.removeprefix(UNMET)}"
+            print_text(
+                f"  undecided in {count:,} of {totals.runs:,} runs: {name.removeprefix(UNMET)}"
             )
-    if seen:
-        put_text(f"  reached: {', '.join(seen)}")
-    put_text(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
+    if seen and state.verbose:
+        print_text(f"  reached: {', '.join(seen)}")
+    if search.unreached_goals:
+        print_text(f"  never reached: {', '.join(search.unreached_goals)}")
     if quirks:
-        put_text(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
-    if search.is_over:
-        put_detail(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
+        print_text(f"  tolerated Docker quirks: {', '.join(quirks)}")
+    if search.is_complete:
+        print_detail(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     elif search.folder is not None:
-        put_detail("more  the same command continues from here")
+        print_detail("more  repeat the same command to continue from here")
 
 
-def _json(search: Search) -> dict[str, Any]:
+def _encode_search(search: Search) -> dict[str, Any]:
     totals = search.totals
     about = search.target.about
     return {
@@ -452,28 +533,28 @@ def _json(search: Search) -> dict[str, Any]:
         "not_recoverable": totals.not_recoverable,
         "unknown": totals.unknown,
         "seen": totals.counters,
-        "never_reached": search.never_reached,
+        "never_reached": search.unreached_goals,
         "next_seed": search.next_seed,
     }
 
 
 @contextmanager
-def _progress(search: Search) -> Iterator[Callable[[Totals], None]]:
-    """Show the hunts done and their rate. Yields a function for new figures."""
-    before, simulated = search.totals.runs, search.totals.simulated
-    began = time.monotonic()
+def _show_progress(search: Search) -> Iterator[Callable[[Totals], None]]:
+    """Show the number of finished runs and their rate. Yield a callback that takes new totals."""
+    initial_runs, simulated = search.totals.runs, search.totals.simulated
+    start_time = time.monotonic()
 
     def add(totals: Totals) -> None:
-        elapsed = max(time.monotonic() - began, 1e-3)
-        rate = (totals.runs - before) / elapsed
+        elapsed = max(time.monotonic() - start_time, 1e-3)
+        rate = (totals.runs - initial_runs) / elapsed
         seconds = (totals.simulated - simulated) / 1e9 / elapsed
         left = (search.last - search.first + 1 - totals.runs) / rate if rate else math.inf
         if search.budget is not None:
             left = min(left, search.budget - elapsed)
-        tell(
-            f"{totals.runs:,} hunts, {rate:.1f}/s, {seconds:,.0f} simulated s/s, "
-            f"{len(totals.failed)} violations" + (f", {time_left(left)}" if rate else "")
+        show(
+            f"{totals.runs:,} runs, {rate:.1f}/s, {seconds:,.0f} simulated s/s, "
+            f"{len(totals.failed)} violations" + (f", {format_time_left(left)}" if rate else "")
         )
 
-    with activity("hunting") as tell:
+    with show_spinner("hunting") as show:
         yield add

@@ -1,4 +1,4 @@
-"""`simswarm init`: a first scenario for the user's stack, for a running swarm, or as an example."""
+"""`simswarm init`: creates a scenario from a stack file, a running swarm, or an example."""
 
 from __future__ import annotations
 
@@ -11,10 +11,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
-from simswarm.cli.state import put, put_detail, put_json, split_message, state, warn
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
-from simswarm.files.userfiles import make_subfolder, protecting_inputs, refuse_inputs, write_file
+from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_failure
+from simswarm.cli.state import print_detail, print_json, put, split_message, state, warn
+from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides
+from simswarm.files.userfiles import (
+    make_subfolder,
+    protecting_inputs,
+    refuse_overwriting_inputs,
+    write_file,
+)
 from simswarm.swarm.base.errors import Unavailable
 
 if TYPE_CHECKING:
@@ -43,68 +48,101 @@ services:
 """,
 }
 
+SOURCE = Annotated[
+    str,
+    typer.Argument(
+        metavar="STACK|DIR",
+        help="Your stack file (a.yml,b.yml are merged), or the directory to write the files to.",
+    ),
+]
 
-@guarded
+OUT = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="Write the scenario for your stack to this file. Default: scenario.yaml.",
+    ),
+]
+
+FROM_SWARM = Annotated[
+    bool,
+    typer.Option(
+        "--from-swarm", help="Describe a running swarm. The swarm is only read, never changed."
+    ),
+]
+
+CONTEXT = Annotated[
+    str | None, typer.Option(metavar="NAME", help="The Docker context of the running swarm.")
+]
+
+WITH_ENV = Annotated[
+    bool,
+    typer.Option("--with-env", help="With --from-swarm, copy the values of environment variables."),
+]
+
+WITH_CONFIGS = Annotated[
+    bool, typer.Option("--with-configs", help="With --from-swarm, copy the contents of configs.")
+]
+
+FORCE = Annotated[bool, typer.Option("--force", help="Overwrite existing files.")]
+
+
+@handle_errors
 def init(
-    source: Annotated[
-        str,
-        typer.Argument(
-            metavar="[STACK|FOLDER]",
-            help="Your stack file (a.yml,b.yml are merged), or the folder for the files.",
-        ),
-    ] = ".",
-    out: Annotated[
-        Path | None,
-        typer.Option(help="The file for your stack's scenario; default: scenario.yaml."),
-    ] = None,
+    source: SOURCE = ".",
+    out: OUT = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
-    from_swarm: Annotated[
-        bool, typer.Option("--from-swarm", help="Copy a running swarm; it is only read.")
-    ] = False,
-    context: Annotated[str | None, typer.Option(help="The Docker context of that swarm.")] = None,
-    with_env: Annotated[
-        bool, typer.Option("--with-env", help="Copy the values of environment variables.")
-    ] = False,
-    with_configs: Annotated[
-        bool, typer.Option("--with-configs", help="Copy the contents of configs.")
-    ] = False,
-    force: Annotated[bool, typer.Option("--force", help="Overwrite existing files.")] = False,
+    from_swarm: FROM_SWARM = False,
+    context: CONTEXT = None,
+    with_env: WITH_ENV = False,
+    with_configs: WITH_CONFIGS = False,
+    force: FORCE = False,
 ) -> None:
-    """Write a scenario: for your stack, for a copy of a running swarm, or an example."""
+    """Create a scenario from your stack, a running swarm, or an example.
+
+    Example:
+        simswarm init stack.yml
+        simswarm init my-swarm --from-swarm
+    """
     if not from_swarm and (context or with_env or with_configs):
         raise InvalidUsage("--context, --with-env and --with-configs need --from-swarm")
     names_stack = source.endswith(_SUFFIXES) or Path(source).is_file()
     if names_stack and from_swarm:
-        raise InvalidUsage("--from-swarm takes a folder, not a stack file")
+        raise InvalidUsage("--from-swarm takes a directory, not a stack file")
     folder = Path() if names_stack else Path(source)
-    stack = _named_stack(source) if names_stack else [] if from_swarm else _stack_in(folder)
+    if names_stack:
+        stack = _resolve_stack_files(source)
+    else:
+        stack = [] if from_swarm else _find_stack_file(folder)
     notes, options = list[str](), ""
     if stack:
         out = out or folder / SCENARIO
-        text, options = _scenario_for(stack, out.parent, env, env_file)
+        text, options = _generate_scenario(stack, out.parent, env, env_file)
         folder, files = out.parent, {out.name: text}
-        notes = ["all but the stack is guessed: read the file, and correct it"]
+        notes = ["everything except the stack is an assumption: review the file and correct it"]
     elif out or env or env_file:
         raise InvalidUsage("--out, --env and --env-file need a stack file: simswarm init STACK")
     elif from_swarm:
-        files, notes = _copy_of_swarm(context, with_env=with_env, with_configs=with_configs)
+        files, notes = _generate_swarm_description(
+            context, with_env=with_env, with_configs=with_configs
+        )
     else:
         files = EXAMPLE
     paths = {folder / name: content for name, content in files.items()}
-    refuse_inputs(*paths)
+    refuse_overwriting_inputs(*paths)
     for path in paths:
         if (path.exists() or path.is_symlink()) and not force:
-            other = "another file with --out" if stack else "another folder"
-            raise InvalidUsage(f"{path} exists: name {other}, or overwrite it with --force")
-    _write(folder, paths, notes, private=with_env or with_configs)
+            other = "another file with --out" if stack else "another directory"
+            raise InvalidUsage(f"{path} exists: choose {other}, or overwrite it with --force")
+    _write_generated_files(folder, paths, notes, private=with_env or with_configs)
     command = "serve" if from_swarm else "run"
-    put_detail(
+    print_detail(
         f"next: simswarm {command} {shlex.quote(str(next(iter(paths))))}{options}", wrap=False
     )
 
 
-def _write(
+def _write_generated_files(
     folder: Path, paths: Mapping[Path, bytes], notes: Sequence[str], *, private: bool
 ) -> None:
     for subfolder in {path.parent for path in paths} - {folder}:
@@ -114,12 +152,12 @@ def _write(
     if state.format == "text":
         put(*(f"wrote {path}" for path in paths))
     else:
-        put_json({"files": [str(path) for path in paths], "notes": list(notes)})
+        print_json({"files": [str(path) for path in paths], "notes": list(notes)})
     for note in notes:
-        put_detail(f"note: {note}")
+        print_detail(f"note: {note}")
 
 
-def _copy_of_swarm(
+def _generate_swarm_description(
     context: str | None, *, with_env: bool, with_configs: bool
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files that describe a running swarm, and notes on them."""
@@ -129,83 +167,88 @@ def _copy_of_swarm(
     copy = SwarmCopy(snapshot, with_env=with_env, with_configs=with_configs)
     files, notes = copy.files(), list(copy.notes)
     if snapshot.secrets:
-        notes.append("secrets can't be read: a deploy to the copy takes them to be unchanged")
+        notes.append("secrets can't be read: a deploy to the copy assumes that they are unchanged")
     shown = {"variables": with_env, "configs": with_configs}
     if hidden := " and ".join(kind for kind, is_shown in shown.items() if not is_shown):
         notes.append(
-            f"{hidden} are replaced by six digits of their SHA-256, against which a reader "
-            "can test guesses of a weak password"
+            f"{hidden} are replaced by six digits of their SHA-256 hash, from which an attacker "
+            "could guess a weak password"
         )
     plain = "".join(f"{kind}, " for kind, is_shown in shown.items() if is_shown)
     notes.append(
-        f"{plain}commands, labels and the options of drivers are copied as they are: "
+        f"{plain}commands, labels and driver options are copied verbatim: "
         "check them for passwords before you share the files"
     )
     return files, notes
 
 
 def read_running_swarm(context: str | None) -> Snapshot:
-    """Read the swarm of a Docker context, or end the command with the reason why that fails."""
+    """Read the swarm of a Docker context. If that fails, print the reason and exit with code 6."""
     from simswarm.live.from_swarm.snapshot import read_swarm
 
     try:
         return read_swarm(context)
     except Unavailable as error:
         warn(*split_message(f"error: {error.message}"))
-        put_failure(LIVE, error.message)
+        print_failure(LIVE, error.message)
         raise typer.Exit(LIVE) from None
 
 
-def _text(file: Path) -> str:
-    from simswarm.scenario.text.files import Unreadable, file_text
+def _read_text(file: Path) -> str:
+    from simswarm.scenario.text.files import UnreadableFileError, read_text_file
 
     try:
-        return file_text(file)
-    except Unreadable as error:
+        return read_text_file(file)
+    except UnreadableFileError as error:
         raise InvalidUsage(error.reason) from None
 
 
-def _named_stack(source: str) -> list[Path]:
+def _resolve_stack_files(source: str) -> list[Path]:
     from simswarm.scenario.loading.load import looks_like_scenario
 
     files = [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
     for file in files:
-        if looks_like_scenario(_text(file)):
-            raise InvalidUsage(f"{file} is a scenario already: simswarm run {file}")
+        if looks_like_scenario(_read_text(file)):
+            raise InvalidUsage(f"{file} is already a scenario; use: simswarm run {file}")
     return files
 
 
-def _stack_in(folder: Path) -> list[Path]:
-    """Return the stack file in a folder, or nothing if there is none."""
+def _find_stack_file(folder: Path) -> list[Path]:
+    """Return a list with the only stack file in a directory, or an empty list if there is none."""
     from simswarm.scenario.loading.load import looks_like_stack
 
-    found = []
+    stack_files = []
     for file in sorted(file for suffix in _SUFFIXES for file in folder.glob(f"[!.]*{suffix}")):
-        # A file that is only probed is no input: --force may replace an earlier scenario.
+        # A file that is only probed isn't an input: --force may replace an earlier scenario.
         with suppress(InvalidUsage), protecting_inputs():
-            if looks_like_stack(_text(file)):
-                found.append(file)
-    if len(found) > 1:
-        names = ", ".join(file.name for file in found)
-        raise InvalidUsage(f"there are several stack files ({names}): simswarm init {found[0]}")
-    return found
+            if looks_like_stack(_read_text(file)):
+                stack_files.append(file)
+    if len(stack_files) > 1:
+        names = ", ".join(file.name for file in stack_files)
+        raise InvalidUsage(
+            f"found several stack files ({names}); try: simswarm init {stack_files[0]}"
+        )
+    return stack_files
 
 
-def _scenario_for(
+def _generate_scenario(
     stack: Sequence[Path], folder: Path, env: list[str] | None, env_files: list[Path] | None
 ) -> tuple[bytes, str]:
-    """Return a scenario for a stack, to be written into `folder`, and the options for its runs."""
-    from simswarm.scenario.first_scenario import first_scenario
+    """Generate a scenario for a stack, and return it with the options needed to run it.
 
-    paths = {"stack": _relative(stack, folder)}
+    `folder` is the directory in which the scenario will be saved.
+    """
+    from simswarm.scenario.first_scenario import generate_first_scenario
+
+    paths = {"stack": _make_relative(stack, folder)}
     if env_files:
-        paths["env_file"] = _relative(env_files, folder)
-    text, settings = first_scenario(stack, variable_settings(env, env_files), paths)
+        paths["env_file"] = _make_relative(env_files, folder)
+    text, settings = generate_first_scenario(stack, build_variable_overrides(env, env_files), paths)
     options = [f" --env {word.partition('=')[0]}=…" for word in env or ()]
-    return text.encode(), "".join((*options, *(f" --set {one}" for one in settings)))
+    return text.encode(), "".join((*options, *(f" --set {setting}" for setting in settings)))
 
 
-def _relative(files: Sequence[Path], folder: Path) -> str | list[str]:
+def _make_relative(files: Sequence[Path], folder: Path) -> str | list[str]:
     paths = [os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in files]
     paths = [path if path.startswith("../") else f"./{path}" for path in paths]
     return paths[0] if len(paths) == 1 else paths

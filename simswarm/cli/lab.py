@@ -1,4 +1,4 @@
-"""`simswarm lab`: hunts bugs in a user's Raft or other replicated service, or grades one."""
+"""`simswarm lab`: fuzzes or grades a user's implementation of Raft or a similar protocol."""
 
 from __future__ import annotations
 
@@ -15,22 +15,30 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded, sigterm_interrupts
+from simswarm.cli.exits import (
+    FAILED,
+    OK,
+    UNDECIDED,
+    InvalidUsage,
+    handle_errors,
+    interrupt_on_sigterm,
+)
+from simswarm.cli.help import Command
 from simswarm.cli.hunt import read_seed_range
 from simswarm.cli.outputs import identify_file
-from simswarm.cli.progress import activity
-from simswarm.cli.state import put, put_result, say, state, warn
+from simswarm.cli.progress import show_spinner
+from simswarm.cli.state import print_result, print_status, put, state, warn
 from simswarm.files.userfiles import (
     LONGEST_LINE,
-    ByProduct,
+    OptionalOutput,
     check_outputs,
     check_writable,
-    note_inputs,
     open_file,
     protecting_inputs,
     read_file,
     real_path,
-    refuse_inputs,
+    refuse_overwriting_inputs,
+    register_input_files,
     remove_file,
     write_file,
 )
@@ -45,53 +53,177 @@ app = typer.Typer(
     no_args_is_help=True,
     add_completion=False,
     rich_markup_mode=None,
-    help="Test or grade other implementations of Raft.",
+    help="Test or grade your own implementation of Raft.\n\n"
+    "\b\nExample:\n  simswarm lab hunt my_raft.py:Node",
 )
 
 
-def _option(help: str, **settings: Any) -> Any:
+def _make_option_with_hidden_default(help: str, **settings: Any) -> Any:
     return typer.Option(help=help, show_default=False, **settings)
 
 
-@app.command()
-@guarded
+NODE = Annotated[
+    str,
+    typer.Argument(
+        metavar="FILE[:CLASS]",
+        help="The implementation to test: a Python class, or a program for Maelstrom's "
+        "lin-kv workload.",
+    ),
+]
+
+MEMBERS = Annotated[
+    int, typer.Option(min=1, max=9, metavar="N", help="The number of cluster members.")
+]
+
+SEEDS = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="N|A..B",
+        help="Run N seeds, or seeds A to B. Default: 200, or unlimited with --cpu.",
+    ),
+]
+
+CPU = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="DURATION", help="Stop after this much CPU time, such as 60s."
+    ),
+]
+
+MAX_ELECTION_TIMEOUT = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="DURATION",
+        help="The implementation's maximum election timeout. Default: 400ms, or 4s for Maelstrom.",
+    ),
+]
+
+NETWORK = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="tcp|datagrams",
+        help="The network model. With tcp, messages are never duplicated or reordered.",
+    ),
+]
+
+CRASH = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="never|kill|power",
+        help="The crashes to inject. kill preserves all writes; power adds power losses and "
+        "disk failures.",
+    ),
+]
+
+CLOCKS = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="steady|wrong", help="The clock model. With wrong, clocks drift and jump."
+    ),
+]
+
+OPS = Annotated[
+    str | None,
+    _make_option_with_hidden_default(
+        metavar="LIST",
+        help="The operations that clients send, separated by commas: read,write,append,cas.",
+    ),
+]
+
+REPEAT = Annotated[
+    bool | None,
+    _make_option_with_hidden_default(
+        help="Allow or forbid clients to retry commands that got no response."
+    ),
+]
+
+COMMANDS = Annotated[
+    int | None,
+    _make_option_with_hidden_default(
+        metavar="N", help="The approximate number of client commands per run."
+    ),
+]
+
+IGNORE = Annotated[
+    list[str] | None,
+    _make_option_with_hidden_default(
+        metavar="INVARIANT", help="Don't check this invariant. Repeatable."
+    ),
+]
+
+EXTENSIONS = Annotated[
+    str,
+    _make_option_with_hidden_default(
+        metavar="LIST",
+        help="For Maelstrom programs: comma-separated packages whose C extensions are safe "
+        "to load.",
+    ),
+]
+
+KEEP_GOING = Annotated[
+    bool,
+    typer.Option(
+        "--keep-going",
+        help="Continue after the first violation, and report each kind of violation.",
+    ),
+]
+
+OUT = Annotated[
+    Path,
+    typer.Option(
+        metavar="DIR", help="Save an HTML page and a regression test per finding in this directory."
+    ),
+]
+
+
+@app.command(cls=Command)
+@handle_errors
 def hunt(
-    node: Annotated[str, typer.Argument(help="FILE:CLASS, or a FILE for Maelstrom's lin-kv.")],
-    members: Annotated[int, typer.Option(min=1, max=9, help="Number of members.")] = 3,
-    seeds: Annotated[str | None, _option("N, or A..B. Default: 200; no limit with --cpu.")] = None,
-    cpu: Annotated[str | None, _option("CPU time for the whole hunt: 60s.")] = None,
-    max_election_timeout: Annotated[str | None, _option("Default: 400ms; Maelstrom: 4s.")] = None,
-    network: Annotated[str | None, _option("tcp or datagrams.")] = None,
-    crash: Annotated[str | None, _option("never, kill or power.")] = None,
-    clocks: Annotated[str | None, _option("steady or wrong.")] = None,
-    ops: Annotated[str | None, _option("The clients' operations: read,write,append,cas.")] = None,
-    repeat: Annotated[bool | None, _option("Clients may repeat unanswered commands.")] = None,
-    commands: Annotated[int | None, _option("The rough number of commands in a run.")] = None,
-    ignore: Annotated[list[str] | None, _option("An invariant that isn't checked.")] = None,
-    extensions: Annotated[str, _option("For Maelstrom: packages with harmless C code.")] = "",
-    keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Report each kind of violation.")
-    ] = False,
-    out: Annotated[Path, typer.Option(help="The folder for pages and tests.")] = FINDINGS,
+    node: NODE,
+    members: MEMBERS = 3,
+    seeds: SEEDS = None,
+    cpu: CPU = None,
+    max_election_timeout: MAX_ELECTION_TIMEOUT = None,
+    network: NETWORK = None,
+    crash: CRASH = None,
+    clocks: CLOCKS = None,
+    ops: OPS = None,
+    repeat: REPEAT = None,
+    commands: COMMANDS = None,
+    ignore: IGNORE = None,
+    extensions: EXTENSIONS = "",
+    keep_going: KEEP_GOING = False,
+    out: OUT = FINDINGS,
 ) -> None:
-    """Search for bugs with random faults. Exit code 0: none found, 1: found, 3: undecided."""
+    """Fuzz your implementation with fault injection.
+
+    Exit codes: 0 no bug was found, 1 a bug was found, 3 undecided.
+
+    Example:
+        simswarm lab hunt my_raft.py:Node --members 5 --cpu 60s
+    """
     from simswarm import lab
     from simswarm.swarm.base.errors import InvalidSpec
 
-    _fix_hash_seed()
+    _restart_with_fixed_hash_seed()
     # Undo the quick exit of `main`: the user's code may rely on Python to close its files.
     atexit.unregister(gc.freeze)
     assumptions: dict[str, Any] = {"network": network, "crash": crash, "clocks": clocks}
     file, _, name = node.partition(":")
-    note_inputs(Path(file))
+    register_input_files(Path(file))
     check_outputs({}, out)
-    with ByProduct("pages and tests") if out == FINDINGS else nullcontext():
+    with OptionalOutput("pages and tests") if out == FINDINGS else nullcontext():
         check_writable(out / "finding.html")
     packages = extensions.split(",") if extensions else []
     if name and packages:
-        raise InvalidUsage(f"--extensions is for Maelstrom; give {name} the attribute `extensions`")
+        raise InvalidUsage(
+            f"--extensions applies only to Maelstrom; set `{name}.extensions` instead"
+        )
     try:
-        with sigterm_interrupts(), _allow_imports_beside(Path(file)) if name else nullcontext():
+        with (
+            interrupt_on_sigterm(),
+            _add_directory_to_import_path(Path(file)) if name else nullcontext(),
+        ):
             report = lab.hunt(
                 _load_class(Path(file), name) if name else lab.maelstrom(file, extensions=packages),
                 members=members,
@@ -102,7 +234,7 @@ def hunt(
                 clients=lab.Clients(None if ops is None else ops.split(","), repeat, commands),
                 ignore=ignore or (),
                 keep_going=keep_going,
-                progress=say if state.progress else None,
+                progress=print_status if state.progress else None,
             )
             tests = [finding.as_test(name) for finding in report.findings]
     except InvalidSpec as error:
@@ -112,18 +244,20 @@ def hunt(
             warn(*note.splitlines())
         raise
     _report_hunt(report, tests, out, Path(file), name)
-    raise typer.Exit(FAILED if report.findings else OK if report.held else UNDECIDED)
+    if report.findings:
+        raise typer.Exit(FAILED)
+    raise typer.Exit(OK if report.held else UNDECIDED)
 
 
-def _fix_hash_seed() -> None:
-    """Start this command again with a fixed order of sets, so that it always finds the same."""
+def _restart_with_fixed_hash_seed() -> None:
+    """Restart this process with a fixed `PYTHONHASHSEED`, to make set iteration reproducible."""
     if state.owns_process and os.name == "posix" and not os.environ.get("PYTHONHASHSEED"):
         command = python_command(*sys.orig_argv[1:])
         os.execve(command[0], command, os.environ | {"PYTHONHASHSEED": "0"})
 
 
 @contextmanager
-def _allow_imports_beside(file: Path) -> Iterator[None]:
+def _add_directory_to_import_path(file: Path) -> Iterator[None]:
     """Put a file's directory on the import path, after the lab has loaded its own dependencies."""
     from simswarm.extras import MissingExtra
 
@@ -143,7 +277,7 @@ def _load_class(file: Path, name: str) -> Any:
     from simswarm.lab.tracebacks import describe_exception
 
     if not file.is_file() or file.suffix != ".py":
-        raise InvalidUsage(f"{file} is no Python file; write FILE.py:CLASS")
+        raise InvalidUsage(f"{file} is not a Python file; expected FILE.py:CLASS")
     if not file.stem.isidentifier() or file.stem in sys.modules:
         raise InvalidUsage(f"{file} can't be imported as {file.stem!r}; give the file another name")
     try:
@@ -170,93 +304,141 @@ def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, na
     header = f"# Found by simswarm lab hunt in {identify_file(file, out)!r}\n"
     findings = []
     for finding, source in zip(report.findings, tests, strict=True):
-        stem = _choose_stem(out, f"{name or file.stem}_{finding.name}", header)
+        stem = _choose_file_stem(out, f"{name or file.stem}_{finding.name}", header)
         page, test = out / f"{stem}.html", out / f"test_{stem}.py"
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
         fields |= {"message": finding.outcome.message, "page": None, "test": None}
-        with ByProduct("pages and tests"):
+        with OptionalOutput("pages and tests"):
             finding.save_page(page)
             write_file(test, header + (imports + source if name else source))
             fields |= {"page": str(page), "test": str(test)}
         findings.append(fields)
-    verdict = "violated" if findings else "held" if report.held else "undecided"
+    verdict = "passed" if report.held else "undecided"
+    if findings:
+        verdict = "violated"
     result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": str(report)}
     saved = [f"saved {row['page']} and {row['test']}" for row in findings if row["test"]]
-    put_result(result, lambda: put(*str(report).split("\n"), *saved))
+    print_result(result, lambda: put(*str(report).split("\n"), *saved))
 
 
-def _choose_stem(out: Path, stem: str, header: str) -> str:
-    """Return the name for a finding's files; with a suffix if another program's test has it."""
-    from simswarm.runner.journal import short_id
+def _choose_file_stem(out: Path, stem: str, header: str) -> str:
+    """Return the base name for a finding's output files.
+
+    A suffix is added if the results of another program under test already use the name.
+    """
+    from simswarm.runner.journal import compute_short_id
 
     with suppress(OSError), protecting_inputs(), open_file(out / f"test_{stem}.py") as test:
         if test.read(len(header.encode())) != header.encode():
-            return f"{stem}_{short_id({'program': header})}"
+            return f"{stem}_{compute_short_id({'program': header})}"
     return stem
 
 
-@app.command()
-@guarded
+SUBMISSION = Annotated[
+    str,
+    typer.Argument(
+        metavar="SUBMISSION",
+        help="The submission: FILE:CLASS, DIR:MODULE.CLASS, or an executable program.",
+    ),
+]
+
+RESULTS = Annotated[
+    Path,
+    typer.Option(
+        metavar="FILE", help="Write the results to this JSON file, and HTML pages next to it."
+    ),
+]
+
+STAGES = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="A YAML file that defines the grading stages. Default: one stage with all faults.",
+    ),
+]
+
+SALT = Annotated[
+    str, typer.Option(metavar="TEXT", help="A secret string from which the seeds are derived.")
+]
+
+GRADE_MEMBERS = Annotated[
+    int | None,
+    typer.Option(
+        min=1, max=9, metavar="N", help="The number of cluster members in every stage. Default: 3."
+    ),
+]
+
+GRADE_SEEDS = Annotated[
+    int | None,
+    typer.Option(min=1, metavar="N", help="The number of runs in every stage. Default: 100."),
+]
+
+TRUST = Annotated[
+    bool,
+    typer.Option("--trust", help="Grade the submission even if it can't be isolated in a sandbox."),
+]
+
+
+@app.command(cls=Command)
+@handle_errors
 def grade(
-    handin: Annotated[
-        str, typer.Argument(help="FILE:CLASS, FOLDER:MODULE.CLASS, or an executable program.")
-    ],
-    results: Annotated[Path, typer.Option(help="The JSON file to write; pages go beside it.")],
-    stages: Annotated[
-        Path | None, typer.Option(help="A YAML file of stages. Default: one, with all faults.")
-    ] = None,
-    salt: Annotated[str, typer.Option(help="A secret text that determines the seeds.")] = "",
-    members: Annotated[
-        int | None, typer.Option(min=1, max=9, help="Members in every stage. Default: 3.")
-    ] = None,
-    seeds: Annotated[
-        int | None, typer.Option(min=1, help="Runs in every stage. Default: 100.")
-    ] = None,
-    trust: Annotated[
-        bool, typer.Option("--trust", help="Grade even if the hand-in can't be isolated.")
-    ] = False,
+    submission: SUBMISSION,
+    results: RESULTS,
+    stages: STAGES = None,
+    salt: SALT = "",
+    members: GRADE_MEMBERS = None,
+    seeds: GRADE_SEEDS = None,
+    trust: TRUST = False,
 ) -> None:
-    """Grade one hand-in in isolation. Exit code 0: full points, 1: fewer, 2: no grade."""
+    """Grade one submission in a sandbox.
+
+    Exit codes: 0 full points, 1 points were lost, 2 the submission couldn't be graded.
+
+    Example:
+        simswarm lab grade raft.py:Node --results results.json --salt s3cret
+    """
     from tempfile import TemporaryDirectory
 
     from simswarm.lab.grading.grader import grade_stage
-    from simswarm.lab.grading.sandbox import HandIn, Sandbox
+    from simswarm.lab.grading.sandbox import Sandbox, Submission
     from simswarm.lab.grading.stages import Stage, read_stages
 
     if os.name != "posix":
         raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")
     if results.suffix != ".json":
-        raise InvalidUsage(f"--results names a file that ends in .json, found {results}")
-    _protect_submission(Path(handin.rsplit(":", 1)[0]), results)
-    note_inputs(stages)
-    remove_file(results)  # an old or handed-in file must not pass for this grade
+        raise InvalidUsage(f"--results: expected a name that ends in .json, found {results}")
+    _protect_submission_from_overwrite(Path(submission.rsplit(":", 1)[0]), results)
+    register_input_files(stages)
+    remove_file(results)  # an old or submitted file must not be mistaken for this grade
     check_writable(results)
     overrides = {name: value for name, value in (("members", members), ("seeds", seeds)) if value}
-    written = read_stages(stages) if stages else [Stage(name="all faults")]
-    chosen = [stage.model_copy(update=overrides) for stage in written]
-    refuse_inputs(*_page_paths(results, len(chosen)))
-    with sigterm_interrupts(), TemporaryDirectory(prefix="simswarm-grade-") as folder:
-        sandbox = Sandbox(HandIn.parse(handin), Path(folder))
-        exposed = sandbox.why_not_isolated([stages] if stages else [])
+    defined_stages = read_stages(stages) if stages else [Stage(name="all faults")]
+    chosen = [stage.model_copy(update=overrides) for stage in defined_stages]
+    refuse_overwriting_inputs(*_list_stage_page_paths(results, len(chosen)))
+    with interrupt_on_sigterm(), TemporaryDirectory(prefix="simswarm-grade-") as folder:
+        sandbox = Sandbox(Submission.parse(submission), Path(folder))
+        exposed = sandbox.find_isolation_problem([stages] if stages else [])
         if exposed and not trust:
-            hint = (
-                "grade as root or with user namespaces, or pass --trust to run it with your rights"
+            hint = "grade as root or with user namespaces, or pass --trust to run it as your user"
+            raise InvalidUsage(
+                f"no grade, because the submission isn't isolated: {exposed}\n{hint}"
             )
-            raise InvalidUsage(f"no grade, because the hand-in isn't isolated: {exposed}\n{hint}")
         if exposed:
-            say(f"  note  the hand-in isn't isolated: {exposed}", style="yellow")
-            say("  note  it can read any file, including a ready-made Raft", style="yellow")
+            print_status(f"  note  the submission isn't isolated: {exposed}", style="yellow")
+            print_status(
+                "  note  the submission can read any file, including a Raft library", style="yellow"
+            )
         if not salt:
-            say("  note  without --salt, students can work out the seeds", style="yellow")
-        with sandbox.program(isolated=not exposed) as node, activity("grading") as progress:
+            print_status("  note  without --salt, students can predict the seeds", style="yellow")
+        with sandbox.program(isolated=not exposed) as node, show_spinner("grading") as progress:
             grades = [grade_stage(node, stage, salt, progress) for stage in chosen]
-    _report(grades, results, isolated=not exposed)
+    _report_grades(grades, results, isolated=not exposed)
     raise typer.Exit(FAILED if any(grade.failure for grade in grades) else OK)
 
 
-def _protect_submission(submission: Path, results: Path) -> None:
-    """Mark a submission as an input, including the file in its directory that `results` names."""
-    note_inputs(submission)
+def _protect_submission_from_overwrite(submission: Path, results: Path) -> None:
+    """Protect a submission's files from being overwritten, including by the `results` file."""
+    register_input_files(submission)
     if not real_path(results).is_relative_to(real_path(submission)):
         return
     try:
@@ -266,21 +448,21 @@ def _protect_submission(submission: Path, results: Path) -> None:
         return
     # An earlier or forged grade must be replaced. JSON can spell "score" with escapes.
     if b"score" not in content and b"\\u00" not in content:
-        note_inputs(results)
+        register_input_files(results)
 
 
-def _page_paths(results: Path, stages: int) -> list[Path]:
+def _list_stage_page_paths(results: Path, stages: int) -> list[Path]:
     return [results.with_name(f"{results.stem}.stage-{n}.html") for n in range(1, stages + 1)]
 
 
-def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
+def _report_grades(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
     from simswarm import __version__
 
-    pages = _page_paths(path, len(grades))
+    pages = _list_stage_page_paths(path, len(grades))
     tests = [grade.as_json(page) for grade, page in zip(grades, pages, strict=True)]
-    score, most = (sum(test[key] for test in tests) for key in ("score", "max_score"))
+    score, max_score = (sum(test[key] for test in tests) for key in ("score", "max_score"))
     extra = {"simswarm": __version__, "isolated": isolated}
-    results = {"score": score, "max_score": most, "tests": tests, "extra_data": extra}
+    results = {"score": score, "max_score": max_score, "tests": tests, "extra_data": extra}
     write_file(path, json.dumps(results, indent=1) + "\n")
     width = max(len(grade.stage.name) for grade in grades)
     lines = []
@@ -289,4 +471,4 @@ def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
         where = f" ({page})" if page.exists() else ""
         verdict = "FAIL" if grade.failure else "PASS"
         lines.append(f"  {verdict}  {grade.stage.name:<{width}}  {reason}{where}")
-    put_result(results, lambda: put(*lines, f"{score:g} of {most:g} points: {path}"))
+    print_result(results, lambda: put(*lines, f"{score:g} of {max_score:g} points: {path}"))

@@ -1,4 +1,4 @@
-"""Chooses the places of files that commands save without being given a name."""
+"""Chooses the paths of output files that the user hasn't named."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from tempfile import mkdtemp
 from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.state import warn
-from simswarm.files.userfiles import ByProduct, real_path
+from simswarm.files.userfiles import OptionalOutput, real_path
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
 
 
 def identify_file(file: Path, output_folder: Path) -> str:
-    """Return a text that tells a file from all others whose results go to the same directory.
+    """Return an identifier that distinguishes input files that share an output directory.
 
-    The text is a relative path, so it stays the same when the whole project is moved.
+    The string is a relative path, so it stays the same when the whole project is moved.
     """
     try:
         return os.path.relpath(real_path(file), real_path(output_folder))
@@ -27,14 +27,11 @@ def identify_file(file: Path, output_folder: Path) -> str:
 
 
 def save_with_fallback(description: str, folder: Path, save: Callable[[Path], Path]) -> Path:
-    """Save a by-product that the command must read again; if necessary, in a temporary directory.
+    """Save a file in `folder` or, if that fails, in a temporary directory.
 
-    Args:
-        description: Names the by-product in warnings.
-        folder: The preferred directory.
-        save: Writes to the given directory, and returns the path that this function returns.
+    Use this for files that the command needs to read again.
     """
-    with ByProduct(description):
+    with OptionalOutput(description):
         return save(folder)
     path = save(Path(mkdtemp(prefix="simswarm-")))
     warn(f"saved {description} as {path} instead")
@@ -42,7 +39,7 @@ def save_with_fallback(description: str, folder: Path, save: Callable[[Path], Pa
 
 
 def save_run(run: Run, path: Path, **meta: Any) -> Path:
-    """Save a run's bundle as `save_with_fallback` does, and return its actual path."""
+    """Save a run's bundle at `path`, or else in a temporary directory; return the path used."""
     return save_with_fallback(
         "the run's bundle", path.parent, lambda folder: run.save(folder / path.name, **meta)
     )

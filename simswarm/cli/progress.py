@@ -1,4 +1,4 @@
-"""Progress: a bar or a spinner on a terminal, else a line every ten seconds."""
+"""Shows progress: a bar or spinner on a terminal, otherwise a line every ten seconds."""
 
 from __future__ import annotations
 
@@ -8,19 +8,18 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from simswarm.cli.state import say, state
+from simswarm.cli.state import print_status, state
 from simswarm.swarm.base.printable import printable
 
 LINE_PERIOD = 10.0
-"""Seconds between two lines without a terminal."""
+"""The interval between progress lines when there is no terminal, in seconds."""
 
 
 @contextmanager
-def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callable[..., None]]:
-    """Show a bar. Yields a function that takes a line and the changed fields of the bar's task.
+def show_progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callable[..., None]]:
+    """Show a progress bar, and yield a callback that updates it.
 
-    `columns` returns the bar's columns from the module `rich.progress`. Without a terminal, the
-    function prints its line every ten seconds, unless the output is JSON.
+    The callback takes a plain-text status line and the fields of the `rich` task to update.
     """
     if state.shows_progress:
         from rich import progress
@@ -37,19 +36,23 @@ def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callabl
         return
     next_line = time.monotonic() + LINE_PERIOD
 
-    def tell(line: str, **_: Any) -> None:
+    def report(line: str, **_: Any) -> None:
         nonlocal next_line
         if state.progress and state.format == "text" and time.monotonic() >= next_line:
             next_line = time.monotonic() + LINE_PERIOD
-            say(line)
+            print_status(line)
 
-    yield tell
+    yield report
 
 
 @contextmanager
-def simulated_time(verb: str = "simulated") -> Iterator[Callable[[int, int], None]]:
-    """Show how far a run is. Yields a function of the simulated time and the expected end,
-    which is 0 while the swarm forms, and while `begin: converged` waits."""
+def show_simulation_progress(verb: str = "simulated") -> Iterator[Callable[[int, int], None]]:
+    """Show the progress of a run.
+
+    Yields:
+        A callback that takes the current and the expected final simulated time. The final time is 0
+        while the swarm is forming, and while `begin: converged` waits.
+    """
 
     def columns(rich: Any) -> Any:
         return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
@@ -60,13 +63,13 @@ def simulated_time(verb: str = "simulated") -> Iterator[Callable[[int, int], Non
             f"waiting until the swarm has converged: {seconds} s" if now else "forming the swarm"
         )
         line = f"{verb} {seconds} of {end / 1e9:.0f} s" if end else before
-        tell(f"  {line}", description=line, completed=now if end else 0, total=max(end, 1))
+        report(f"  {line}", description=line, completed=now if end else 0, total=max(end, 1))
 
-    with progress_bar(columns, total=1) as tell:
+    with show_progress_bar(columns, total=1) as report:
         yield update
 
 
-def time_left(seconds: float) -> str:
+def format_time_left(seconds: float) -> str:
     """Return `40 s left`, `12 min left` or `3.5 h left`."""
     if seconds < 100:
         return f"{max(seconds, 0):.0f} s left"
@@ -74,50 +77,55 @@ def time_left(seconds: float) -> str:
 
 
 @contextmanager
-def counted_runs(before: int = 0) -> Iterator[Callable[..., None]]:
-    """Show finished runs, their rate and the time left. `before`: runs of an earlier call.
+def show_run_progress(before: int = 0) -> Iterator[Callable[..., None]]:
+    """Show the number of finished runs, their rate and the remaining time.
 
-    Yields a function of the numbers of finished and of all runs, and of further remarks.
+    Args:
+        before: The number of runs that an earlier invocation has finished.
+
+    Yields:
+        A callback that takes the number of finished runs, the total, and optional remarks.
     """
-    began = time.monotonic()
+    start_time = time.monotonic()
 
     def columns(rich: Any) -> Any:
         return rich.BarColumn(), rich.TextColumn("{task.description}")
 
     def update(done: int, total: int, *remarks: str) -> None:
-        rate = max(done - before, 1) / max(time.monotonic() - began, 1e-3)
-        speed = f"{rate:.1f} runs/s", time_left((total - done) / rate)
+        rate = max(done - before, 1) / max(time.monotonic() - start_time, 1e-3)
+        speed = f"{rate:.1f} runs/s", format_time_left((total - done) / rate)
         line = ", ".join((f"{done:,} of {total:,} runs", *remarks, *speed))
-        tell(line, completed=done, total=total, description=line)
+        report(line, completed=done, total=total, description=line)
 
-    with progress_bar(columns, total=None) as tell:
+    with show_progress_bar(columns, total=None) as report:
         yield update
 
 
 @contextmanager
-def settling() -> Iterator[Callable[[int, int], None]]:
-    """Show a plan's simulated time, its rate, and an upper limit of the time left for this stack.
+def show_convergence_progress() -> Iterator[Callable[[int, int], None]]:
+    """Show the progress of `plan`: simulated time, speed, and the maximum remaining time.
 
-    Yields a function of the simulated time and the time by which that stack must have settled.
+    Yields:
+        A callback that takes the simulated time and the deadline for the stack to converge.
     """
-    began = time.monotonic()
+    start_time = time.monotonic()
 
     def update(now: int, limit: int) -> None:
-        rate = max(now / 1e9, 1) / max(time.monotonic() - began, 1e-3)
-        left = time_left((limit - now) / 1e9 / rate)
+        rate = max(now / 1e9, 1) / max(time.monotonic() - start_time, 1e-3)
+        left = format_time_left((limit - now) / 1e9 / rate)
         show(f"simulated {now / 1e9:.0f} s, {rate:.1f} × real time, at most {left} for this stack")
 
-    with activity("planning") as show:
+    with show_spinner("planning") as show:
         yield update
 
 
 @contextmanager
-def activity(name: str) -> Iterator[Callable[[str], None]]:
-    """Show work of unknown length. Yields a function that takes its current state in words."""
+def show_spinner(name: str) -> Iterator[Callable[[str], None]]:
+    """Show a spinner for work of unknown duration. Yield a callback that takes a status message."""
 
     def columns(rich: Any) -> Any:
         words = rich.TextColumn("{task.description}", markup=False)
         return rich.SpinnerColumn(), words, rich.TimeElapsedColumn()
 
-    with progress_bar(columns, description=name, total=None) as tell:
-        yield lambda words: tell(f"  {words}", description=printable(words))
+    with show_progress_bar(columns, description=name, total=None) as report:
+        yield lambda words: report(f"  {words}", description=printable(words))

@@ -1,4 +1,4 @@
-"""`simswarm replay`: the same run again, from its bundle."""
+"""`simswarm replay`: reproduces a run from its bundle."""
 
 from __future__ import annotations
 
@@ -7,37 +7,49 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
-from simswarm.cli.run import duration_option, exit_code, perform
-from simswarm.cli.state import put, put_detail, put_json, say, state, warn
+from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
+from simswarm.cli.run import get_exit_code, parse_duration_option, run_with_progress
+from simswarm.cli.state import print_detail, print_json, print_status, put, state, warn
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.run import Run
 
 
-@guarded
+@handle_errors
 def replay(
     bundle: BUNDLE,
-    to: Annotated[str | None, typer.Option(help="Stop here and show the state.")] = None,
+    to: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TIME", help="Stop at this time, such as 25s, and print the state of the swarm."
+        ),
+    ] = None,
     verify: Annotated[
         bool,
-        typer.Option("--verify", help="Check the bundle's trace and result against the replay."),
+        typer.Option(
+            "--verify", help="Check that the replay reproduces the bundle's trace and result."
+        ),
     ] = False,
 ) -> None:
-    """Run a bundle's scenario again."""
+    """Reproduce a saved run from its bundle.
+
+    Example:
+        simswarm replay last --to 25s
+        simswarm replay last --verify
+    """
     from simswarm.cli import show
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
-    _warn(opened)
+    _warn_if_other_version(opened)
     if "live" in opened.result:
         warn("warning: a real run can't be repeated; this simulates its scenario")
     if to is not None:
-        _show_state(load_locked(opened.lock), duration_option(to, "--to"))
+        _print_swarm_state_at(load_locked(opened.lock), parse_duration_option(to, "--to"))
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
-    done = perform(
+    finished_run = run_with_progress(
         load_locked(opened.lock),
         None,
         None,
@@ -46,84 +58,87 @@ def replay(
         with_header=not verify,
     )
     if verify:
-        raise typer.Exit(_compare(opened, done))
-    _tell(done)
-    if (stored := opened.result.get("verdict")) != done.verdict:
+        raise typer.Exit(_compare_with_bundle(opened, finished_run))
+    if (stored := opened.result.get("verdict")) != finished_run.verdict:
         warn(f"warning: the bundle's verdict is {stored!r}; --verify lists the differences")
-    done.result["bundle"] = str(opened.path)
-    show.json_result(done)
-    raise typer.Exit(exit_code(done))
+    _print_report(finished_run)
+    finished_run.result["bundle"] = str(opened.path)
+    show.print_structured_result(finished_run)
+    raise typer.Exit(get_exit_code(finished_run))
 
 
-def _tell(done: Run) -> None:
+def _print_report(finished_run: Run) -> None:
     from simswarm.cli import show
 
     if state.format == "text":
-        show.story(done.story_lines())
-        show.verdicts(done)
+        show.print_run_story(finished_run.story_lines())
+        show.print_verdicts(finished_run)
 
 
-def _warn(opened: Bundle) -> None:
-    """Warn if the bundle was made by another engine number: the run may differ then."""
-    from simswarm.runner.results.result import ENGINE
+def _warn_if_other_version(opened: Bundle) -> None:
+    """Warn if the bundle was created by another model version, because the replay may differ."""
+    from simswarm.runner.results.result import MODEL_VERSION
 
-    engine = opened.meta.get("engine")
-    if engine != ENGINE:
+    recorded = opened.meta.get("model_version")
+    if recorded != MODEL_VERSION:
         version = opened.meta.get("simswarm")
-        say(
-            f"made by engine {engine}, this is engine {ENGINE}, so the run may differ; "
-            f"an exact replay needs simswarm {version} with engine {engine}"
+        print_status(
+            f"the bundle was made by model version {recorded}, but this is model version "
+            f"{MODEL_VERSION}, so the run may differ; "
+            f"an exact replay needs simswarm {version} with model version {recorded}"
         )
 
 
-def _compare(opened: Bundle, done: Run) -> int:
+def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
     """Compare a replay with its bundle, print the differences, and return the exit code."""
-    from simswarm.runner.results.changes import list_changes
+    from simswarm.runner.results.changes import format_changes
     from simswarm.runner.results.verification import verify_bundle
 
     expected = opened.result.get("digest")
-    differences = verify_bundle(opened, done)
-    same = not differences
-    answer: dict[str, Any] = {"identical": same, "digests": [expected, done.digest]}
-    if not same:
-        answer |= {"first_difference": differences[0], "differences": differences}
+    differences = verify_bundle(opened, finished_run)
+    is_identical = not differences
+    result: dict[str, Any] = {"identical": is_identical, "digests": [expected, finished_run.digest]}
+    if not is_identical:
+        result |= {"first_difference": differences[0], "differences": differences}
     if state.format != "text":
-        put_json(answer)
-    elif same:
-        put(f"identical: {done.result['events']} events, digest {done.digest}")
+        print_json(result)
+    elif is_identical:
+        put(f"identical: {finished_run.result['events']} events, digest {finished_run.digest}")
     else:
-        put(f"different: the replay doesn't confirm {opened.path}")
-        put(*list_changes(differences).splitlines())
-    if done.recorded_digest is not None and done.misses_recorded_digest:
-        put_detail(done.recorded_digest.message)
+        put(f"different: the replay doesn't match {opened.path}")
+        put(*format_changes(differences).splitlines())
+    if finished_run.recorded_digest is not None and finished_run.misses_recorded_digest:
+        print_detail(finished_run.recorded_digest.message)
         return NOT_DETERMINISTIC
-    return OK if same else NOT_DETERMINISTIC
+    return OK if is_identical else NOT_DETERMINISTIC
 
 
-def _show_state(scenario: Any, to: int) -> None:
-    from simswarm.hunt.planting import bug_of
+def _print_swarm_state_at(scenario: Any, to: int) -> None:
+    from simswarm.hunt.planting import plant_scenario_bug
     from simswarm.report.story import Story
-    from simswarm.runner.results.result import state_json
+    from simswarm.runner.results.result import serialize_state
     from simswarm.runner.runner import ScenarioRunner
 
     if scenario.hunt is not None:
-        raise InvalidUsage("--to shows tasks, which a hunt doesn't have: use simswarm view")
-    with bug_of(scenario):
-        runner = ScenarioRunner.replayed(scenario, to, scenario.x_mutant)
-    found: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
-    found |= state_json(runner.simulation.view)
+        raise InvalidUsage(
+            "--to is not supported for a Raft hunt, which has no tasks; use simswarm view"
+        )
+    with plant_scenario_bug(scenario):
+        runner = ScenarioRunner.replay_until(scenario, to, scenario.x_mutant)
+    snapshot: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
+    snapshot |= serialize_state(runner.simulation.view)
     if state.format != "text":
-        put_json(found)
+        print_json(snapshot)
         return
     from simswarm.cli import show
 
-    show.story(Story().tell(runner.world.trace))
+    show.print_run_story(Story().tell(runner.world.trace))
     put(f"at {runner.end / 1e9:g} s")
-    for name, node in found["nodes"].items():
+    for name, node in snapshot["nodes"].items():
         flags = "leader" if node["leader"] else node["role"]
         up = "" if node["up"] else "  (off)"
         put(f"  {name:<6} {flags:<8} {node['status']:<8} {node['availability']:<7}{up}")
-    for name, service in found["services"].items():
+    for name, service in snapshot["services"].items():
         put(f"  {name:<16} {service['running']}/{service['replicas']}  {service['image']}")
         for task in service["tasks"]:
             place = f"{name}.{task['slot']}" if task["slot"] else name

@@ -1,4 +1,4 @@
-"""`simswarm run`: one run, its story, its verdict, its bundle."""
+"""`simswarm run`: simulates a scenario once, prints its story and verdict, and saves a bundle."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, handle_errors
 from simswarm.cli.latest import remember_run
-from simswarm.cli.progress import activity, simulated_time
-from simswarm.cli.state import put_detail, say, state
+from simswarm.cli.progress import show_simulation_progress, show_spinner
+from simswarm.cli.state import print_detail, print_status, state
 from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
-    variable_settings,
-    without_secrets,
+    build_variable_overrides,
+    redact_secret_options,
 )
-from simswarm.files.userfiles import ByProduct, check_outputs, check_writable, make_folder
+from simswarm.files.userfiles import OptionalOutput, check_outputs, check_writable, make_folder
 
 if TYPE_CHECKING:
     from simswarm.hunt.determinism import Difference
@@ -30,91 +30,152 @@ if TYPE_CHECKING:
     from simswarm.runner.runner import Progress, ScenarioRunner
     from simswarm.scenario.model import Scenario
 
-FILE = Annotated[str, typer.Argument(help="A scenario file, or the name of a shipped scenario.")]
+FILE = Annotated[
+    str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
+]
 NO_OPTIONS: Mapping[str, object] = {}
 SET = Annotated[
-    list[str] | None, typer.Option("--set", help="PATH=VALUE, such as cluster.managers=5.")
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="PATH=VALUE",
+        help="Override a scenario setting, such as cluster.managers=5. Repeatable.",
+    ),
 ]
 PREDICT = Annotated[
-    bool, typer.Option("--predict", help="Stop before each turning point and wait for a key.")
+    bool,
+    typer.Option(
+        "--predict", help="Pause before each key event, so that you can predict what happens next."
+    ),
+]
+
+SEED = Annotated[
+    int | None,
+    typer.Option(min=0, metavar="N", help="Use this random seed instead of the scenario's seed."),
+]
+
+UNTIL = Annotated[
+    str | None,
+    typer.Option(metavar="TIME", help="End the run at this simulated time, such as 90s."),
+]
+
+OUT = Annotated[
+    Path | None, typer.Option(metavar="DIR", help="Save the run bundle in this directory.")
+]
+
+TRACE = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="Write the trace to this file, as NDJSON.")
+]
+
+VERIFY = Annotated[
+    bool,
+    typer.Option(
+        "--verify", help="Check determinism: repeat the run in a second process and compare."
+    ),
+]
+
+FORK_AT = Annotated[
+    str | None,
+    typer.Option(
+        "--fork-at", metavar="TIME", help="Branch off a what-if run at this time, such as 29s."
+    ),
+]
+
+WITH = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--with",
+        metavar="EVENT",
+        help="An event to inject at --fork-at, such as 'crash: m1' or 'scale: {web: 3}'. "
+        "Repeatable.",
+    ),
 ]
 
 
-@guarded
+@handle_errors
 def run(
     file: FILE,
-    seed: Annotated[int | None, typer.Option(help="Instead of the scenario's own.", min=0)] = None,
+    seed: SEED = None,
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
-    until: Annotated[str | None, typer.Option(help="Where to end, such as 90s.")] = None,
-    out: Annotated[Path | None, typer.Option(help="Folder of the bundle.")] = None,
-    trace: Annotated[Path | None, typer.Option(help="Write the trace here, as NDJSON.")] = None,
-    verify: Annotated[
-        bool, typer.Option("--verify", help="Run again in a second process and compare.")
-    ] = False,
-    fork_at: Annotated[
-        str | None, typer.Option("--fork-at", help="The moment of a what-if, such as 29s.")
-    ] = None,
-    with_: Annotated[
-        list[str] | None,
-        typer.Option("--with", help="What happens then: 'crash: m1', 'scale: {web: 3}'."),
-    ] = None,
+    until: UNTIL = None,
+    out: OUT = None,
+    trace: TRACE = None,
+    verify: VERIFY = False,
+    fork_at: FORK_AT = None,
+    with_: WITH = None,
     predict: PREDICT = False,
 ) -> None:
-    """Run a scenario once: story, verdict, run bundle."""
+    """Simulate a scenario once, and print its story and verdict.
+
+    The run is saved as a bundle (.swrun file) for `replay`, `view` and `explain`. The report ends
+    with the verdict and a summary of the assumptions that can affect it; -v shows their details.
+    With --format json, `model.assumptions` lists every assumption that the run used.
+
+    Example:
+        simswarm run leader-crash --seed 7 --set cluster.managers=5
+        simswarm run leader-crash --fork-at 22s --with 'crash: m2'
+    """
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    given = overrides(set, env, env_file)
-    scenario = load_scenario(find_scenario(file), given, runnable=True)
-    meta: dict[str, Any] = {"settings": without_secrets(set, None)[0]}
+    changes = build_overrides(set, env, env_file)
+    scenario = load_scenario(find_scenario(file), changes, runnable=True)
+    meta: dict[str, Any] = {"settings": redact_secret_options(set, None)[0]}
     if fork_at is not None:
-        from simswarm.runner.fork import forked
+        from simswarm.runner.fork import fork_scenario
 
-        scenario = forked(scenario, duration_option(fork_at, "--fork-at"), with_ or [], seed)
+        scenario = fork_scenario(
+            scenario, parse_duration_option(fork_at, "--fork-at"), with_ or [], seed
+        )
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
-        raise InvalidUsage("--with needs --fork-at, the time at which it happens")
-    end = None if until is None else duration_option(until, "--until")
+        raise InvalidUsage("--with needs --fork-at, which sets the time of the event")
+    end = None if until is None else parse_duration_option(until, "--until")
     _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
-    asked = repeat_arguments(file, set, env, env_file, options)
+    arguments = build_rerun_arguments(file, set, env, env_file, options)
     try:
-        done = perform(scenario, seed, end, predict=predict, verify=verify)
-        again = _compare_again(done) if verify else None
-    except Stopped as stopped:
-        report(stopped.run, asked, out, meta, trace=trace)
+        finished_run = run_with_progress(scenario, seed, end, predict=predict, verify=verify)
+        difference = _verify_in_second_process(finished_run) if verify else None
+    except RunStoppedEarly as stopped:
+        save_and_report_run(stopped.run, arguments, out, meta, trace=trace)
         raise
-    report(done, asked, out, meta, trace=trace, predict=predict)
-    if again is not None:
-        put_detail(f"NOT DETERMINISTIC: step {again.step}")
-        put_detail(f"  here       {again.mine}", wrap=False)
-        put_detail(f"  elsewhere  {again.other}", wrap=False)
+    save_and_report_run(finished_run, arguments, out, meta, trace=trace, predict=predict)
+    if difference is not None:
+        print_detail(f"NOT DETERMINISTIC: step {difference.step}")
+        print_detail(f"  here       {difference.mine}", wrap=False)
+        print_detail(f"  elsewhere  {difference.other}", wrap=False)
         raise typer.Exit(NOT_DETERMINISTIC)
-    raise typer.Exit(exit_code(done))
+    raise typer.Exit(get_exit_code(finished_run))
 
 
-def exit_code(done: Run) -> int:
+def get_exit_code(finished_run: Run) -> int:
     """Return the exit code of a finished run."""
-    return NOT_DETERMINISTIC if done.misses_recorded_digest else VERDICTS[done.verdict]
+    return (
+        NOT_DETERMINISTIC if finished_run.misses_recorded_digest else VERDICTS[finished_run.verdict]
+    )
 
 
-def _compare_again(done: Run) -> Difference | None:
-    """Run again in a second process, and return the first step that differs."""
-    from simswarm.hunt.determinism import check_again
+def _verify_in_second_process(finished_run: Run) -> Difference | None:
+    """Check determinism by repeating the run in a second process.
+
+    Return the first step that differs, if there is one.
+    """
+    from simswarm.hunt.determinism import verify_determinism
 
     try:
-        with activity("running it again in a second process"):
-            again = check_again(done, done.lock())
+        with show_spinner("repeating the run in a second process"):
+            difference = verify_determinism(finished_run, finished_run.lock())
     except KeyboardInterrupt:
-        raise Stopped(done) from None
-    if again is None:
-        put_detail(f"  identical in a second process: {done.digest}")
-    return again
+        raise RunStoppedEarly(finished_run) from None
+    if difference is None:
+        print_detail(f"  identical in a second process: {finished_run.digest}")
+    return difference
 
 
-def repeat_arguments(
+def build_rerun_arguments(
     file: str,
     set: Sequence[str] | None,
     env: Sequence[str] | None = None,
@@ -123,20 +184,22 @@ def repeat_arguments(
 ) -> list[str]:
     """Return the arguments that repeat a run, without the values of secrets."""
     words = [file]
-    settings, variables = without_secrets(set, env)
+    settings, variables = redact_secret_options(set, env)
     options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
     for flag, value in options.items():
-        values = value if isinstance(value, list) else [] if value is None else [value]
-        words += [word for one in values for word in (flag, str(one))]
+        if value is None:
+            continue
+        for item in value if isinstance(value, list) else [value]:
+            words += [flag, str(item)]
     return words
 
 
 def check_run_outputs(out: Path | None, trace: Path | None) -> None:
-    """Refuse values of `--out` and `--trace` that collide with an input or with the bundle."""
+    """Reject `--out` and `--trace` paths that would overwrite an input file or the run's bundle."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
 
     if trace is not None and trace.is_dir():
-        raise InvalidUsage(f"--trace {trace} is a folder")
+        raise InvalidUsage(f"--trace {trace} is a directory; expected a file")
     check_outputs({"--trace": trace}, out or DEFAULT_FOLDER)
     # The bundle's name contains the digest, which is known only after the run.
     if trace is not None and trace.suffix == SUFFIX:
@@ -148,14 +211,14 @@ def _prepare_output(out: Path | None, trace: Path | None) -> None:
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     check_run_outputs(out, trace)
-    with ByProduct("the run's bundle") if out is None else nullcontext():
+    with OptionalOutput("the run's bundle") if out is None else nullcontext():
         make_folder(out or DEFAULT_FOLDER)
     if trace is not None:
         check_writable(trace)
 
 
-class Stopped(KeyboardInterrupt):
-    """Ctrl-C has ended a run early; `run` is the part that was simulated."""
+class RunStoppedEarly(KeyboardInterrupt):
+    """Raised when Ctrl-C ends a run early. `run` holds the part that was simulated."""
 
     def __init__(self, run: Run) -> None:
         super().__init__("interrupted")
@@ -163,14 +226,18 @@ class Stopped(KeyboardInterrupt):
 
 
 class Interrupted(Exception):
-    """Ctrl-C was pressed."""
+    """Raised at the next safe stopping point after Ctrl-C; see `defer_interrupts`."""
 
 
 @contextmanager
-def interruptible(progress: Progress) -> Iterator[Progress]:
-    """Let Ctrl-C stop a run between two slices, so that nothing is lost; a second one ends at once.
+def defer_interrupts(progress: Progress) -> Iterator[Progress]:
+    """Defer Ctrl-C to the next progress report, so that the partial run can be saved.
 
-    Yields the same progress, which raises `Interrupted` after Ctrl-C. So does the end of the block.
+    A second Ctrl-C takes effect immediately.
+
+    Yields:
+        A wrapper of `progress` that raises `Interrupted` after Ctrl-C. The end of the block raises
+        it too.
     """
     was_pressed = False
 
@@ -188,16 +255,16 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
     if threading.current_thread() is not threading.main_thread():
         yield check_and_report
         return
-    before = signal.signal(signal.SIGINT, on_signal)
+    previous_handler = signal.signal(signal.SIGINT, on_signal)
     try:
         yield check_and_report
     finally:
-        signal.signal(signal.SIGINT, before)
+        signal.signal(signal.SIGINT, previous_handler)
     if was_pressed:
         raise Interrupted
 
 
-def perform(
+def run_with_progress(
     scenario: Scenario,
     seed: int | None,
     until: int | None,
@@ -209,28 +276,34 @@ def perform(
 ) -> Run:
     """Run a scenario, with a header and a progress bar.
 
-    `was_interrupted`: it repeats a run that Ctrl-C has ended, so that its end decides nothing.
-    `verify`: it will be compared with another run, so its nodes share no objects.
-    `with_header`: False if the command prints no report of this run.
+    Args:
+        scenario: The scenario to run.
+        seed: The random seed, or None for the scenario's seed.
+        until: The end time in nanoseconds, or None for the scenario's end.
+        predict: Hide the scenario's title if it has a question.
+        was_interrupted: True when replaying a run that Ctrl-C ended; the replay then also ends as
+            an interrupted run.
+        verify: True if the run will be compared with another run. Its nodes then share no objects.
+        with_header: False if the command prints no report of this run.
 
     Raises:
-        Stopped: interrupted by Ctrl-C; it contains the run so far.
-        RunCrashed: a bug in simswarm ended the run; it contains the run so far.
+        Stopped: The user pressed Ctrl-C. The exception holds the partial run.
+        RunCrashed: A bug in simswarm ended the run. The exception names the saved partial run.
     """
     from simswarm import api
     from simswarm.cli import show
-    from simswarm.hunt.planting import bug_of
+    from simswarm.hunt.planting import plant_scenario_bug
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
     from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
     if with_header:
-        show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
+        show.print_header(scenario, scenario.seed if seed is None else seed, predict=predict)
     else:
-        show.warn_of_files(scenario.origin.file_warnings)
+        show.print_file_warnings(scenario.origin.file_warnings)
     if scenario.hunt is not None:  # It takes milliseconds, and has no progress to show.
         return api.run(scenario, seed, until=None if until is None else f"{until}ns")
-    with activity("creating the machines"):
+    with show_spinner("creating the machines"):
         runner = ScenarioRunner(
             scenario,
             seed=seed,
@@ -239,30 +312,36 @@ def perform(
             planted=scenario.x_mutant,
             shares_objects=not verify,
         )
-    is_formed, done = False, None
+    is_formed, finished_run = False, None
     try:
-        with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
+        with (
+            plant_scenario_bug(scenario),
+            show_simulation_progress() as shown,
+            defer_interrupts(shown) as progress,
+        ):
             runner.form(progress)
             is_formed = True
             (runner.play_to_end if was_interrupted else runner.play)(progress)
-            done = _end_early(runner) if was_interrupted else runner.finish()
-            done.check_recorded_digest()
+            finished_run = _end_run_early(runner) if was_interrupted else runner.finish()
+            finished_run.check_recorded_digest()
     except Interrupted:
         if not is_formed:
-            say("the swarm was still forming: the run hasn't begun, so there is nothing to keep")
+            print_status(
+                "interrupted while the swarm was still forming, so there is nothing to save"
+            )
             raise KeyboardInterrupt from None
-        if done is None:
-            say(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
-        raise Stopped(done or _end_early(runner)) from None
+        if finished_run is None:
+            print_status(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
+        raise RunStoppedEarly(finished_run or _end_run_early(runner)) from None
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
         raise RunCrashed(error, _save_crashed_run(scenario, runner, error)) from error
-    return done
+    return finished_run
 
 
 def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Exception) -> str | None:
-    """Save the run up to a bug in simswarm. Return the bundle's path; None if it isn't saved."""
+    """Save the partial run after a bug in simswarm. Return its path, or None if saving failed."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
     from simswarm.runner.results.run import Run
 
@@ -270,92 +349,113 @@ def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Excepti
     result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
     records = runner.world.trace
     partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
-    with ByProduct("the run's bundle"):
+    with OptionalOutput("the run's bundle"):
         return str(partial_run.save(DEFAULT_FOLDER / name, error=text))
     return None
 
 
-def _end_early(runner: ScenarioRunner) -> Run:
+def _end_run_early(runner: ScenarioRunner) -> Run:
     """End a run after Ctrl-C, and return the part that was simulated."""
-    with activity("stopping"):
+    with show_spinner("stopping"):
         runner.interrupt()
-        so_far = runner.finish()
-    so_far.result["interrupted"] = True
-    return so_far
+        partial_run = runner.finish()
+    partial_run.result["interrupted"] = True
+    return partial_run
 
 
-def _save(done: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]) -> bool:
-    """Write the bundle and the trace; a first Ctrl-C takes effect only afterwards.
+def _save_bundle_and_trace(
+    finished_run: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]
+) -> bool:
+    """Write the run's bundle and trace files. The first Ctrl-C is deferred until they are written.
 
     Returns:
         False if a file that `--out` or `--trace` asks for is missing.
     """
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
-    done.result["bundle"] = None
+    finished_run.result["bundle"] = None
     try:
-        with activity("saving the run"), interruptible(lambda *_: None):
-            with ByProduct("the run's bundle") as bundle:
-                path = done.save(folder=out or DEFAULT_FOLDER, **meta)
+        with show_spinner("saving the run"), defer_interrupts(lambda *_: None):
+            with OptionalOutput("the run's bundle") as bundle:
+                path = finished_run.save(folder=out or DEFAULT_FOLDER, **meta)
                 if out is not None:
                     remember_run(path)
-            with ByProduct("the trace") as trace_file:
+            with OptionalOutput("the trace") as trace_file:
                 if trace is not None:
-                    write_trace(trace, done.records)
+                    write_trace(trace, finished_run.records)
     except Interrupted:
-        if done.result["bundle"]:
-            say(f"saved {done.result['bundle']}")
+        if finished_run.result["bundle"]:
+            print_status(f"saved {finished_run.result['bundle']}")
         raise KeyboardInterrupt from None
     return trace_file.is_saved and (bundle.is_saved or out is None)
 
 
-def report(
-    done: Run,
-    asked: Sequence[str],
+def save_and_report_run(
+    finished_run: Run,
+    arguments: Sequence[str],
     out: Path | None,
     meta: dict[str, Any],
     *,
     trace: Path | None = None,
     predict: bool = False,
+    next_steps: Sequence[str] = (),
 ) -> None:
-    """Print a run and save its bundle. `asked`: the arguments that repeat it."""
-    from simswarm.cli import show
-    from simswarm.report.story import turning_points
+    """Save the bundle of a run, and print its report.
 
-    done.command = show.run_command(*asked, "--seed", done.seed)
-    is_complete = _save(done, out, trace, meta)
-    lines = done.story_lines()
-    show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
-    show.verdicts(done)
-    show.footer(done, asked, done.result["bundle"])
-    show.json_result(done)
+    Args:
+        finished_run: The run.
+        arguments: The arguments of `simswarm run` that reproduce the run, without a seed.
+        out: The directory for the bundle, or None for the default directory.
+        meta: Additional metadata for the bundle.
+        trace: The file to write the trace to, if any.
+        predict: Pause before each key event of the story.
+        next_steps: Additional lines with suggested commands.
+
+    Raises:
+        InvalidUsage: A file that `out` or `trace` requests couldn't be saved.
+    """
+    from simswarm.cli import show
+    from simswarm.report.story import find_lines_to_predict
+
+    finished_run.command = show.format_run_command(*arguments, "--seed", finished_run.seed)
+    is_complete = _save_bundle_and_trace(finished_run, out, trace, meta)
+    lines = finished_run.story_lines()
+    show.print_run_story(
+        lines,
+        find_lines_to_predict(lines, finished_run.records) if predict and not state.quiet else (),
+    )
+    show.print_checks(finished_run)
+    show.print_footer(finished_run, arguments, finished_run.result["bundle"])
+    print_detail(*next_steps, "", wrap=False)
+    show.print_conclusion(finished_run)
+    show.print_structured_result(finished_run)
     if not is_complete:
         raise InvalidUsage("the run has ended, but a requested file wasn't saved")
 
 
-def overrides(
+def build_overrides(
     set: list[str] | None, env: Sequence[str] | None, env_files: Sequence[Path] | None
 ) -> dict[str, Any]:
-    """Return the values that `--set`, `--env` and `--env-file` put in a scenario, by path."""
-    return settings(set or []) | variable_settings(env, env_files)
+    """Return the scenario overrides from `--set`, `--env` and `--env-file`, keyed by path."""
+    return parse_set_options(set or []) | build_variable_overrides(env, env_files)
 
 
-def settings(words: list[str]) -> dict[str, Any]:
+def parse_set_options(assignments: list[str]) -> dict[str, Any]:
     """Parse the values of `--set` (`PATH=VALUE`) to a dict from path to value."""
-    from simswarm.scenario.text.settings import BadPath, parse_setting
+    from simswarm.scenario.text.settings import SettingPathError, parse_setting
 
-    found: dict[str, Any] = {}
-    for word in words:
+    values: dict[str, Any] = {}
+    for word in assignments:
         try:
             path, value = parse_setting(word)
-        except BadPath as error:
+        except SettingPathError as error:
             raise InvalidUsage(f"--set: {error.message} ({error.hint})") from None
-        found[path] = value
-    return found
+        values[path] = value
+    return values
 
 
-def duration_option(text: str, flag: str) -> int:
-    """Read a duration from the command line."""
+def parse_duration_option(text: str, flag: str) -> int:
+    """Parse the value of a command-line option as a duration."""
     from simswarm.swarm.base.time import parse_duration
 
     try:

@@ -1,6 +1,6 @@
-"""Prints a run for people: header, story, verdicts, and the commands to try next.
+"""Prints the human-readable report of a run: header, story, checks, next steps and verdict.
 
-Not here: the sentences of the story (`report/story.py`).
+The lines of the story are generated in `report/story.py`.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ import typer
 
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
+    print_detail,
+    print_json,
+    print_outcomes,
+    print_status,
+    print_text,
     put,
-    put_detail,
-    put_json,
-    put_outcomes,
-    put_text,
-    say,
     state,
     warn,
 )
@@ -38,7 +38,7 @@ STATUSES: dict[str, Status] = {"pass": "passed", "fail": "failed", "undecided": 
 VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
 
 
-def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
+def print_header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
     """Print a scenario's name, cluster size, network, seed, title and question.
 
     With `predict` the question replaces the title, which often gives the answer away.
@@ -49,37 +49,40 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
     parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
     if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):
         parts.append(f"with {mutant} planted")
-    put_detail(" · ".join(parts), style="bold")
+    print_detail(" · ".join(parts), style="bold")
     if scenario.title and not (predict and scenario.question):
-        put_detail(" ".join(scenario.title.split()))
+        print_detail(" ".join(scenario.title.split()))
     if scenario.question:
-        put_detail(f"Question: {' '.join(scenario.question.split())}", style="cyan")
-    warn_of_files(scenario.origin.file_warnings)
-    put_detail()
+        print_detail(f"Question: {' '.join(scenario.question.split())}", style="cyan")
+    print_file_warnings(scenario.origin.file_warnings)
+    print_detail()
 
 
-def warn_of_files(warnings: Iterable[str]) -> None:
+def print_file_warnings(warnings: Iterable[str]) -> None:
     """Print warnings about the input files to stderr, also with `--quiet`."""
     for warning in warnings:
         warn(f"warning: {warning}")
 
 
-def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
-    """Print the story of the run, and wait for a key before the lines at the indexes `stops`."""
+def print_run_story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
+    """Print the story (timeline) of a run.
+
+    Wait for a key press before each line whose index is in `stops`.
+    """
     for index, line in enumerate(lines):
         if index in stops:
             _wait_for_prediction()
         if line.alarm:
-            put_detail(f"           ! {line.text}", style="yellow")
+            print_detail(f"           ! {line.text}", style="yellow")
             continue
         head = f"  {line.time}  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
-        put_detail(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
-    put_detail()
+        print_detail(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
+    print_detail()
 
 
 def _wait_for_prediction() -> None:
-    say("           ? What happens next, and when? Press a key to see.", style="cyan")
+    print_status("           ? What happens next, and when? Press a key to see.", style="cyan")
     if not sys.stdin.isatty():
         sys.stdin.readline()
         return
@@ -87,90 +90,105 @@ def _wait_for_prediction() -> None:
         typer.getchar()
 
 
-def verdicts(run: Run) -> None:
-    """Print every expectation with its margin, every violated invariant, the guesses and the
-    totals. In text format this goes to stdout."""
+def print_verdicts(run: Run) -> None:
+    """Print the result of each check, followed by the assumptions and the overall verdict."""
+    print_checks(run)
+    print_conclusion(run)
+
+
+def print_checks(run: Run) -> None:
+    """Print every expectation with its margin, and every violated invariant."""
     width = max([len(outcome.name) for outcome in run.expectations], default=0)
     for outcome in run.expectations:
-        _verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
+        _print_verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
         if outcome.verdict == "fail" and outcome.line and run.scenario.file:
-            put_text(f"        at {run.scenario.file}:{outcome.line}")
+            print_text(f"        at {run.scenario.file}:{outcome.line}")
     for premise in run.unmet_premises:
-        _verdict("undecided", f"{premise.name}: {premise.advice}")
+        _print_verdict("undecided", f"{premise.name}: {premise.advice}")
         if premise.line and run.scenario.file:
-            put_text(f"        at {run.scenario.file}:{premise.line}")
+            print_text(f"        at {run.scenario.file}:{premise.line}")
     for invariant in run.invariants:
         for violation in invariant.violations:
-            _verdict("fail", f"{invariant.name}: {violation}")
+            _print_verdict("fail", f"{invariant.name}: {violation}")
         if invariant.stopped:
-            _verdict("undecided", f"{invariant.name}: its checker stopped ({invariant.stopped})")
+            _print_verdict(
+                "undecided", f"{invariant.name}: its checker stopped ({invariant.stopped})"
+            )
         elif state.verbose and invariant.holds and not invariant.checked:
-            put_text(f"     -  {invariant.name}: nothing to check in this run")
+            print_text(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:
-            _verdict("pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}")
-    for line in run.guess_lines():
-        put_text(f"  guess {line}")
-    _summary(run)
+            _print_verdict(
+                "pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}"
+            )
 
 
-def _summary(run: Run) -> None:
+def print_conclusion(run: Run) -> None:
+    """Print the end of a report: the assumptions, and the overall verdict on the last line."""
+    from simswarm.cli.assumptions import format_assumptions
+
+    for line in format_assumptions(run.assumptions, verbose=state.verbose):
+        print_text(f"  {line}")
     if run.why_undecided:
-        _verdict("undecided", f"no verdict: {run.why_undecided}")
+        _print_verdict("undecided", f"no verdict: {run.why_undecided}")
     if (recorded := run.recorded_digest) is not None:
         label = {"same": "PASS", "different": "UNDECIDED", "not compared": "note"}[recorded.outcome]
-        put_text(f"  {label}  {recorded.message}")
+        print_text(f"  {label}  {recorded.message}")
     timing = run.result["timing"]
-    from simswarm.report.story import span
+    from simswarm.report.story import format_span
 
-    lasted = span(round(run.result["simulated_seconds"] * 1e9))
+    lasted = format_span(round(run.result["simulated_seconds"] * 1e9))
     took = f"simulated {lasted} in {timing['wall_seconds']:.1f} s"
     if "live" in run.result:
         took = f"ran live for {lasted}"
-    _verdict(run.verdict, f"{_totals(run)}    {took}")
+    _print_verdict(run.verdict, f"{_format_totals(run)}    {took}")
 
 
-def _totals(run: Run) -> str:
-    """Count expectations and invariants: `1 of 2 expectations failed; 56 of 56 invariants held`."""
-    used = [one for one in run.invariants if one.checked or not one.holds]
-    invariants = f"{sum(one.holds for one in used)} of {plural(len(used), 'invariant')} held"
+def _format_totals(run: Run) -> str:
+    """Return a summary such as `1 of 2 expectations failed; 56 of 56 invariants held`."""
+    used = [invariant for invariant in run.invariants if invariant.checked or not invariant.holds]
+    invariants = (
+        f"{sum(invariant.holds for invariant in used)} of {plural(len(used), 'invariant')} held"
+    )
     if not run.invariants:
-        invariants = "no invariant was watched"
+        invariants = "no invariants were checked"
     if unused := len(run.invariants) - len(used):
         invariants += f" ({unused} more had nothing to check)"
     if run.unmet_premises:
-        invariants += "; not everything in the scenario happened"
-    found = [outcome.verdict for outcome in run.expectations]
-    expectations = plural(len(found), "expectation")
-    failed, undecided = found.count("fail"), found.count("undecided")
-    if not found:
+        invariants += "; parts of the scenario didn't take effect"
+    results = [outcome.verdict for outcome in run.expectations]
+    expectations = plural(len(results), "expectation")
+    failed, undecided = results.count("fail"), results.count("undecided")
+    if not results:
         return f"no expectations were given; {invariants}"
     if failed:
         others = f", {undecided} undecided" if undecided else ""
         return f"{failed} of {expectations} failed{others}; {invariants}"
     if undecided:
         return f"{undecided} of {expectations} undecided; {invariants}"
-    return f"{len(found)} of {expectations}{' and' if run.invariants else ';'} {invariants}"
+    return f"{len(results)} of {expectations} passed; {invariants}"
 
 
-def _verdict(verdict: str, text: str) -> None:
-    put_text(f"  {VERDICT_LABELS[verdict]}  {text}", style=STYLES[verdict])
+def _print_verdict(verdict: str, text: str) -> None:
+    print_text(f"  {VERDICT_LABELS[verdict]}  {text}", style=STYLES[verdict])
 
 
-def run_command(*words: object) -> str:
-    """Write a `simswarm run` command for a shell."""
-    return " ".join(["simswarm run", *(_quoted(str(word)) for word in words)])
+def format_run_command(*words: object) -> str:
+    """Return a shell-quoted `simswarm run` command with the given arguments."""
+    return " ".join(["simswarm run", *(_quote_for_shell(str(word)) for word in words)])
 
 
-def _quoted(word: str) -> str:
-    """Quote a word for a shell; control characters as escapes, since none is ever printed."""
+def _quote_for_shell(word: str) -> str:
+    """Quote a word for a shell, writing control characters as escape sequences."""
     if word.isprintable():
         return shlex.quote(word)
     plain = word.replace("\\", r"\\").replace("'", r"\'")
-    escaped = [one if one.isprintable() else rf"\U{ord(one):08x}" for one in plain]
+    escaped = [
+        character if character.isprintable() else rf"\U{ord(character):08x}" for character in plain
+    ]
     return f"$'{''.join(escaped)}'"
 
 
-def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
+def print_footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
     """Print the caveats and warnings of a run, and commands to try next.
 
     Args:
@@ -179,54 +197,61 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
         bundle: The path of its bundle.
     """
     is_instant = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
-    remarks = ["1 seed: an example, not a probability"]
-    if is_instant and run.scenario.traffic:  # requests do take time
-        remarks.append("the steps of managers and agents take no time in this model")
-    elif is_instant:
-        remarks.append("processing takes no time in this model")
-    put_detail("        " + " · ".join(remarks), style="dim")
+    print_detail("  note  this is one random run; use `sweep` for probabilities", style="dim")
+    if is_instant:
+        print_detail(
+            "  note  managers and agents process messages instantly in this model", style="dim"
+        )
     for warning in run.result["warnings"]:
         if warning not in run.scenario.origin.file_warnings:  # those are in the header
-            put_detail(f"  note  {warning}", style="yellow")
-    put_detail()
+            print_detail(f"  note  {warning}", style="yellow")
+    print_detail()
     if run.scenario.look_for:
-        put_detail(f"Look for: {' '.join(run.scenario.look_for.split())}", style="cyan")
-        put_detail()
-    put_detail(f"  again     {run_command(*arguments, '--seed', run.seed)}", wrap=False)
+        print_detail(f"Explanation: {' '.join(run.scenario.look_for.split())}", style="cyan")
+        print_detail()
+    print_detail(f"  again     {format_run_command(*arguments, '--seed', run.seed)}", wrap=False)
     if bundle is not None:
-        put_detail(f"  exactly   simswarm replay {shlex.quote(bundle)}", wrap=False)
-        put_detail(f"  see it    simswarm view {shlex.quote(bundle)}", wrap=False)
+        print_detail(f"  replay    simswarm replay {shlex.quote(bundle)}", wrap=False)
+        print_detail(f"  view      simswarm view {shlex.quote(bundle)}", wrap=False)
     if run.verdict != "pass":
         from simswarm import __version__
 
-        put_detail(
-            f"  this is   simswarm {__version__} engine {run.result['engine']} {run.digest}",
+        print_detail(
+            f"  version   simswarm {__version__} (model version {run.result['model_version']}) "
+            f"{run.digest}",
             wrap=False,
         )
 
 
-def json_result(run: Run) -> None:
-    """Print a run's records and its result for programs, as `--format` asks."""
-    from simswarm.runner.results.bundle import trace_lines
+def print_structured_result(run: Run) -> None:
+    """Print a run's result in the machine-readable format that `--format` selects, if any."""
+    from simswarm.runner.results.bundle import serialize_trace
 
     if state.format in PIPELINE_FORMATS:
-        put_outcomes(f"simswarm run {run.scenario.name}", list(_outcomes(run)))
+        print_outcomes(f"simswarm run {run.scenario.name}", list(_collect_outcomes(run)))
         return
     if state.format == "ndjson":
-        for line in trace_lines(run.records):
+        for line in serialize_trace(run.records):
             put(line.decode().rstrip("\n"))
     if state.format != "text":
-        put_json(run.result)
+        print_json(run.result)
 
 
-def _outcomes(run: Run) -> Iterator[Outcome]:
-    """Yield the outcome of expectations, unmet premises and broken invariants, else of the run."""
+def _collect_outcomes(run: Run) -> Iterator[Outcome]:
+    """Yield a CI test result for each expectation, unmet precondition and violated invariant.
+
+    If none of these explains the verdict, also yield an outcome for the run as a whole.
+    """
     from simswarm.files.problems import Place
     from simswarm.report.pipeline import Outcome
 
-    for one in run.expectations:
-        place = Place(run.scenario.file, one.line, 1) if one.line and run.scenario.file else None
-        yield Outcome(one.name, STATUSES[one.verdict], one.message, place)
+    for expectation in run.expectations:
+        place = (
+            Place(run.scenario.file, expectation.line, 1)
+            if expectation.line and run.scenario.file
+            else None
+        )
+        yield Outcome(expectation.name, STATUSES[expectation.verdict], expectation.message, place)
     for premise in run.unmet_premises:
         file = run.scenario.file
         place = Place(file, premise.line, 1) if premise.line and file else None
@@ -234,7 +259,7 @@ def _outcomes(run: Run) -> Iterator[Outcome]:
     for invariant in run.invariants:
         if invariant.violations:
             yield Outcome(invariant.name, "failed", "\n".join(map(str, invariant.violations)))
-    is_explained = any(one.verdict == run.verdict for one in run.expectations)
+    is_explained = any(result.verdict == run.verdict for result in run.expectations)
     is_explained |= bool(run.unmet_premises) and not run.why_undecided
-    if not is_explained and not any(one.violations for one in run.invariants):
-        yield Outcome("the run", STATUSES[run.verdict], run.why_undecided or _totals(run))
+    if not is_explained and not any(invariant.violations for invariant in run.invariants):
+        yield Outcome("the run", STATUSES[run.verdict], run.why_undecided or _format_totals(run))

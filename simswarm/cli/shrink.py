@@ -1,6 +1,6 @@
-"""`simswarm shrink`: the smallest scenario that still fails as a run did.
+"""`simswarm shrink`: reduces a failed run to a minimal scenario with the same failure.
 
-Not here: what is tried (`hunt/shrinker.py`, `hunt/swarm/simplifications.py`).
+The reductions are implemented in `hunt/shrinker.py` and `hunt/swarm/simplifications.py`.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.bundles import open_bundle
-from simswarm.cli.exits import OK, InvalidUsage, guarded
-from simswarm.cli.state import put, put_json, say, state
-from simswarm.files.userfiles import check_writable, refuse_inputs
+from simswarm.cli.exits import OK, InvalidUsage, handle_errors
+from simswarm.cli.state import print_json, print_status, put, state
+from simswarm.files.userfiles import check_writable, refuse_overwriting_inputs
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -24,90 +24,112 @@ if TYPE_CHECKING:
 SHRUNK = Path(".simswarm/shrunk")
 
 
-@guarded
+@handle_errors
 def shrink(
-    bundle: Annotated[str, typer.Argument(help="A bundle of a failed run; 'last': the newest.")],
-    out: Annotated[Path | None, typer.Option(help="The file to write the scenario to.")] = None,
+    bundle: Annotated[
+        str,
+        typer.Argument(
+            metavar="BUNDLE", help="The bundle of a failed run, or 'last' for the most recent run."
+        ),
+    ],
+    out: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write the minimal scenario to this file.")
+    ] = None,
 ) -> None:
-    """Shrink a failed run to a minimal scenario; print it and save it as YAML.
+    """Reduce a failed run to a minimal scenario that still fails.
 
-    Faults and events are left out until each one that remains is necessary; then nodes, services
-    and settings get simpler. The same invariant or expectation still fails.
+    Removes faults and events until all remaining ones are necessary, and then simplifies nodes,
+    services and settings. The result fails the same invariant or expectation. It is printed, and
+    saved as YAML.
+
+    Example:
+        simswarm shrink last --out minimal.yaml
     """
-    from simswarm.cli.counterexamples import header_comment, save_counterexample, saving, to_json
-    from simswarm.cli.show import run_command
-    from simswarm.runner.journal import short_id
+    from simswarm.cli.counterexamples import (
+        encode_counterexample,
+        format_header_comment,
+        save_counterexample,
+        track_shrinking_progress,
+    )
+    from simswarm.cli.show import format_run_command
+    from simswarm.runner.journal import compute_short_id
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     if out is not None:
         # The bundle has a copy of the scenario, but not the user's comments and layout.
         if source := opened.meta.get("file"):
-            refuse_inputs(out, inputs=[Path(str(source))])
+            refuse_overwriting_inputs(out, inputs=[Path(str(source))])
         check_writable(out)
     # Bundles of different scenarios may have the same name, as those of two sweeps do.
-    path = out or SHRUNK / f"{opened.path.stem}-{short_id({'scenario': opened.lock})}.yaml"
+    path = out or SHRUNK / f"{opened.path.stem}-{compute_short_id({'scenario': opened.lock})}.yaml"
     scenario = load_locked(opened.lock)
-    of_kind = _of_swarm if scenario.hunt is None else _of_hunt
+    shrink_run = _shrink_swarm_run if scenario.hunt is None else _shrink_raft_run
     try:
-        with saving(path) as save:
-            found = of_kind(opened, scenario, save)
+        with track_shrinking_progress(path) as save:
+            counterexample = shrink_run(opened, scenario, save)
     except KeyboardInterrupt:
         if path.exists():
-            say("", f"stopped: {path} is the smallest so far")
+            print_status("", f"stopped: {path} is the smallest failing scenario found so far")
         raise
-    text = header_comment(found, str(path)) + found.text
-    saved = save_counterexample(found, path)
-    say(f"fails: {found.invariant}", style="bold red")
-    say(f"  {found.message}")
-    for words, needed in zip(found.faults, found.necessary, strict=True):
-        say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
-    say(
-        f"{found.original_count} faults and events at first, "
-        f"{len(found.faults)} left, {plural(found.runs, 'run')}"
+    text = format_header_comment(counterexample, str(path)) + counterexample.text
+    saved = save_counterexample(counterexample, path)
+    print_status(f"fails: {counterexample.invariant}", style="bold red")
+    print_status(f"  {counterexample.message}")
+    for description, needed in zip(counterexample.faults, counterexample.necessary, strict=True):
+        print_status(f"  {'necessary    ' if needed else 'not necessary'}  {description}")
+    print_status(
+        f"{counterexample.original_count} faults and events initially, "
+        f"{len(counterexample.faults)} left, {plural(counterexample.runs, 'run')}"
     )
     if state.format == "text":
         put(*text.splitlines())
     else:
-        put_json({"verdict": "shrunk", **to_json(found, saved), "scenario": text})
+        print_json(
+            {"verdict": "shrunk", **encode_counterexample(counterexample, saved), "scenario": text}
+        )
     if saved is not None:
-        say(f"again  {run_command(saved)}")
+        print_status(f"again  {format_run_command(saved)}")
     elif out is not None:
         raise InvalidUsage(f"the scenario was printed, but not saved as {out}")
     raise typer.Exit(OK)
 
 
-def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
-    from simswarm.hunt.planfile import finding_of
-    from simswarm.hunt.target import smallest_of
+def _shrink_raft_run(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
+    from simswarm.hunt.planfile import scenario_to_finding
+    from simswarm.hunt.target import shrink_finding
 
-    if _failed(opened):
+    if _has_failed(opened):
         on_text(opened.lock, 0)
-    found = smallest_of(finding_of(scenario), on_text)
-    if found is None:
-        raise _nothing(opened)
-    return found
+    counterexample = shrink_finding(scenario_to_finding(scenario), on_text)
+    if counterexample is None:
+        raise _make_no_failure_error(opened)
+    return counterexample
 
 
-def _of_swarm(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
+def _shrink_swarm_run(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
     from simswarm.hunt.swarm.failures import run_scenario
-    from simswarm.hunt.swarm.target import smallest
-    from simswarm.scenario.loading.write import written
+    from simswarm.hunt.swarm.target import shrink_scenario
+    from simswarm.scenario.loading.write import format_scenario
 
-    if _failed(opened):
-        on_text(written(scenario), 0)
+    if _has_failed(opened):
+        on_text(format_scenario(scenario), 0)
     outcome = run_scenario(scenario)
     if outcome.failure is None:
-        raise _nothing(opened)
-    return smallest(scenario, outcome, on_text)
+        raise _make_no_failure_error(opened)
+    return shrink_scenario(scenario, outcome, on_text)
 
 
-def _failed(opened: Bundle) -> bool:
-    """True if the bundle's run failed; its scenario is then saved first, in case of Ctrl-C."""
+def _has_failed(opened: Bundle) -> bool:
+    """Return True if the bundle's run failed."""
     return opened.result.get("verdict") == "fail"
 
 
-def _nothing(opened: Bundle) -> InvalidUsage:
-    before = opened.result.get("verdict")
-    again = "it passed" if before == "pass" else f"it was '{before}', and nothing fails this time"
-    return InvalidUsage(f"{opened.path}: {again}: there is nothing to make smaller")
+def _make_no_failure_error(opened: Bundle) -> InvalidUsage:
+    verdict = opened.result.get("verdict")
+    reason = (
+        "it passed"
+        if verdict == "pass"
+        else f"its verdict was '{verdict}', and the replay doesn't fail"
+    )
+    return InvalidUsage(f"{opened.path}: {reason}, so there is nothing to shrink")

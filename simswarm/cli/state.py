@@ -1,4 +1,4 @@
-"""Holds the global flags, and writes to stdout and stderr as they demand.
+"""Holds the global flags, and provides the output functions that honor them.
 
 The functions that print take one argument for each line. A newline within an argument is escaped,
 so a value from a file can't begin a line of its own.
@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 
-from simswarm.swarm.base.printable import printable, printable_inline
+from simswarm.swarm.base.printable import escape_for_single_line, printable
 
 if TYPE_CHECKING:
     from simswarm.report.pipeline import Outcome
@@ -21,11 +21,11 @@ Format = Literal["text", "json", "ndjson", "junit", "github"]
 FORMATS: tuple[Format, ...] = get_args(Format)
 PIPELINE_FORMATS = ("junit", "github")
 MIN_WIDTH = 40
-"""The narrowest width to which reports are wrapped: their labels need some room."""
+"""The minimum width to which reports are wrapped, in columns."""
 
 
 class State:
-    """The global flags of this call."""
+    """The global flags and output state of the current invocation."""
 
     def __init__(self) -> None:
         self.owns_process = False
@@ -39,15 +39,15 @@ class State:
         self.verbose = False
         self.progress = True
         self.saves_to_stdout = False
-        """True if an output file is stdout, which the text report must then leave alone."""
-        self.answered = False
-        """True if the one JSON object of this call has been written."""
+        """True if an output file is stdout, in which case the report goes to stderr."""
+        self.has_printed_result = False
+        """True if the machine-readable result of this invocation has been printed."""
         self.is_stdout_closed = False
         """True once the reader has closed stdout. Commands that only print can stop then."""
 
     @property
     def shows_progress(self) -> bool:
-        """True if a progress bar makes sense."""
+        """True if a progress bar is enabled and stderr is a terminal."""
         wanted = self.progress and not self.quiet and self.format == "text"
         return wanted and sys.stderr.isatty()
 
@@ -55,14 +55,14 @@ class State:
 state = State()
 
 
-def say(*lines: str, style: str = "") -> None:
+def print_status(*lines: str, style: str = "") -> None:
     """Print progress or a status message to stderr, unless `--quiet` is set."""
     if not state.quiet:
         _write_lines(sys.stderr, lines, style)
 
 
-def put_text(*lines: str, style: str = "", wrap: bool = True) -> None:
-    """Print lines of the text report to stdout, or to stderr if stdout has another format.
+def print_text(*lines: str, style: str = "", wrap: bool = True) -> None:
+    """Print report lines to stdout, or to stderr if stdout carries machine-readable output.
 
     Args:
         lines: The lines; without any, an empty line is printed.
@@ -71,35 +71,37 @@ def put_text(*lines: str, style: str = "", wrap: bool = True) -> None:
     """
     if state.quiet and state.format != "text":
         return
-    width = report_width()
+    width = get_report_width()
     if wrap and width is not None:
         from simswarm.report.wrapping import wrap_line
 
-        lines = tuple(part for line in lines for part in wrap_line(printable_inline(line), width))
-    _write_lines(_report_stream(), lines, style)
+        lines = tuple(
+            part for line in lines for part in wrap_line(escape_for_single_line(line), width)
+        )
+    _write_lines(_get_report_stream(), lines, style)
 
 
-def put_detail(*lines: str, style: str = "", wrap: bool = True) -> None:
-    """Print lines of the text report as `put_text` does, unless `--quiet` is set."""
+def print_detail(*lines: str, style: str = "", wrap: bool = True) -> None:
+    """Print lines of the text report as `print_text` does, unless `--quiet` is set."""
     if not state.quiet:
-        put_text(*lines, style=style, wrap=wrap)
+        print_text(*lines, style=style, wrap=wrap)
 
 
-def report_width() -> int | None:
+def get_report_width() -> int | None:
     """Return `COLUMNS` or the width of the report's terminal; None for a file or a pipe."""
     requested = os.environ.get("COLUMNS", "")
     if requested.isdecimal():
         columns = int(requested)
     else:
         try:
-            columns = os.get_terminal_size(_report_stream().fileno()).columns
+            columns = os.get_terminal_size(_get_report_stream().fileno()).columns
         except (OSError, ValueError):
             return None
     # A terminal whose size was never set reports 0.
     return max(columns, MIN_WIDTH) if columns else None
 
 
-def _report_stream() -> TextIO:
+def _get_report_stream() -> TextIO:
     return sys.stdout if state.format == "text" and not state.saves_to_stdout else sys.stderr
 
 
@@ -114,18 +116,24 @@ def put(*lines: str) -> None:
 
 
 def split_message(message: str) -> list[str]:
-    """Split an error into lines, and mark the later lines: a quoted value may have begun them."""
+    """Split an error message into lines, and indent and mark the continuation lines.
+
+    They are marked because they may contain user input.
+    """
     first, *rest = message.rstrip().split("\n")
     return [first, *(f"  | {line}" for line in rest)]
 
 
 def _write_lines(stream: TextIO, lines: Sequence[str], style: str = "") -> None:
-    _write_escaped(stream, printable("\n".join(map(printable_inline, lines))), style)
+    _write_escaped(stream, printable("\n".join(map(escape_for_single_line, lines))), style)
 
 
 def _write_escaped(stream: TextIO, text: str, style: str = "") -> None:
-    """Write a text. If the reader has gone, as `head` does, the command goes on without it, so that
-    its files and its exit code are the same."""
+    """Write already escaped text to a stream.
+
+    After a broken pipe, as with `| head`, the command continues and discards its output, so that it
+    still writes the same files and returns the same exit code.
+    """
     if style and (stream.isatty() or "FORCE_COLOR" in os.environ):
         text = _add_style(stream, text, style)
     try:
@@ -137,7 +145,7 @@ def _write_escaped(stream: TextIO, text: str, style: str = "") -> None:
 
 
 def _add_style(stream: TextIO, text: str, style: str) -> str:
-    """Add the escape sequences of a style, as far as the terminal and `NO_COLOR` allow."""
+    """Wrap text in ANSI style codes, unless the terminal or `NO_COLOR` rules them out."""
     from rich.console import Console  # importing rich takes longer than many commands
 
     console = Console(file=stream, highlight=False, emoji=False, markup=False, soft_wrap=True)
@@ -147,48 +155,51 @@ def _add_style(stream: TextIO, text: str, style: str) -> str:
 
 
 def discard_output(stream: TextIO) -> None:
-    """Send what is still to be written to a stream, and all that follows, to the null device."""
+    """Redirect a stream, including its buffered output, to the null device."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
-def put_json(value: Any) -> None:
+def print_json(value: Any) -> None:
     """Print a result as JSON to stdout: indented, or on one line for `ndjson`."""
-    state.answered = True
-    text = _as_json(value, indent=None if state.format == "ndjson" else 1)
+    state.has_printed_result = True
+    text = _serialize_json(value, indent=None if state.format == "ndjson" else 1)
     _write_escaped(sys.stdout, printable(text))
 
 
-def put_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) -> None:
-    """Print an object with these fields and a last one that lists the items, one on each line."""
-    state.answered = True
-    line, comma = _as_json(fields | {key: []}).removesuffix("]}"), ""
+def print_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) -> None:
+    """Print a JSON object incrementally.
+
+    `fields` come first, followed by `items` as an array under `key`, one item per line.
+    """
+    state.has_printed_result = True
+    line, comma = _serialize_json(fields | {key: []}).removesuffix("]}"), ""
     for item in items:
         put(line + comma)
-        line, comma = f" {_as_json(item)}", ","
+        line, comma = f" {_serialize_json(item)}", ","
     put(line + "]}")
 
 
-def put_outcomes(suite: str, outcomes: Sequence[Outcome]) -> None:
-    """Print results in the format of a pipeline."""
-    from simswarm.report.pipeline import github_annotations, junit
+def print_outcomes(suite: str, outcomes: Sequence[Outcome]) -> None:
+    """Print results for CI, as JUnit XML or GitHub annotations."""
+    from simswarm.report.pipeline import format_github_annotations, format_junit_xml
 
-    state.answered = True
+    state.has_printed_result = True
     if state.format == "junit":
-        put(*junit(suite, outcomes).split("\n"))
+        put(*format_junit_xml(suite, outcomes).split("\n"))
         return
-    for annotation in github_annotations(outcomes):
+    for annotation in format_github_annotations(outcomes):
         # `put` would escape these workflow commands, which are the only intended ones.
-        _write_escaped(sys.stdout, printable_inline(annotation))
+        _write_escaped(sys.stdout, escape_for_single_line(annotation))
 
 
-def _as_json(value: Any, indent: int | None = None) -> str:
+def _serialize_json(value: Any, indent: int | None = None) -> str:
     plain = (sys.stdout.encoding or "").lower().replace("-", "") != "utf8"
     return json.dumps(value, ensure_ascii=plain, indent=indent)
 
 
-def put_result(value: Any, show: Callable[[], None]) -> None:
-    """Print a result: `show` prints it as text, for programs it is put as JSON."""
+def print_result(value: Any, show: Callable[[], None]) -> None:
+    """Print a result: call `show` in text format, and otherwise print `value` as JSON."""
     if state.format == "text":
         show()
     else:
-        put_json(value)
+        print_json(value)

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
+from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, handle_errors
 from simswarm.cli.grid import GRID, read_grid
 from simswarm.cli.latest import remember_sweep
-from simswarm.cli.progress import counted_runs
-from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.show import run_command, warn_of_files
-from simswarm.cli.state import put_detail, put_json, put_text, say, state, warn
+from simswarm.cli.progress import show_run_progress
+from simswarm.cli.run import FILE, SET, build_overrides, build_rerun_arguments
+from simswarm.cli.show import format_run_command, print_file_warnings
+from simswarm.cli.state import print_detail, print_json, print_status, print_text, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
@@ -28,72 +28,104 @@ if TYPE_CHECKING:
 SWEEPS = Path(".simswarm/sweeps")
 SEEDS_SHOWN = 20
 JOBS = Annotated[
-    int | None, typer.Option("-j", "--jobs", help="Processes; default: one a core.", min=1)
+    int | None,
+    typer.Option(
+        "-j",
+        "--jobs",
+        min=1,
+        metavar="N",
+        help="The number of worker processes. Default: one per CPU core.",
+    ),
 ]
 EXECUTOR = Annotated[
-    str, typer.Option(help="local: processes of this machine; dask: a cluster's workers.")
+    str,
+    typer.Option(
+        metavar="local|dask", help="Run on local processes, or on the workers of a Dask cluster."
+    ),
 ]
 SCHEDULER = Annotated[
-    str | None, typer.Option(help="Of --executor dask, such as tls://10.0.0.1:8786.")
+    str | None,
+    typer.Option(
+        metavar="ADDRESS", help="The address of the Dask scheduler, such as tls://10.0.0.1:8786."
+    ),
+]
+
+SEEDS = Annotated[
+    str | None,
+    typer.Option(metavar="A..B", help="Run these seeds instead of the scenario's seeds."),
+]
+
+OUT = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="DIR",
+        help="Save the results in this directory. A sweep that it already contains is resumed.",
+    ),
 ]
 
 
-@guarded
+@handle_errors
 def sweep(
     file: FILE,
-    seeds: Annotated[
-        str | None, typer.Option(help="A..B, instead of the scenario's own seeds.")
-    ] = None,
+    seeds: SEEDS = None,
     grid: GRID = None,
     workers: JOBS = None,
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
-    out: Annotated[Path | None, typer.Option(help="Folder; one that exists is resumed.")] = None,
+    out: OUT = None,
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
 ) -> None:
-    """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
+    """Run a scenario with many seeds and combinations of settings.
+
+    Writes the results as tables. To resume an interrupted sweep, repeat the command.
+
+    Example:
+        simswarm sweep leader-crash --seeds 1..50 --grid cluster.managers=3,5
+    """
     from simswarm.analysis.sweep.sweep import Sweep, plan
     from simswarm.runner.executor import open_workers
-    from simswarm.runner.journal import default_journal_folder, locked_folder, short_id
-    from simswarm.runner.runner import require_swarm
+    from simswarm.runner.journal import compute_short_id, lock_default_directory, lock_directory
+    from simswarm.runner.runner import require_supported_scenario
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    given = overrides(set, env, env_file)
-    scenario = load_scenario(find_scenario(file), given, runnable=True)
-    require_swarm(scenario)
-    planned = plan(scenario, read_seeds(seeds), read_grid(grid, scenario, given) if grid else None)
-    warn_of_files((*planned.file_warnings, *planned.notes))
+    settings = build_overrides(set, env, env_file)
+    scenario = load_scenario(find_scenario(file), settings, runnable=True)
+    require_supported_scenario(scenario)
+    planned = plan(
+        scenario, read_seeds(seeds), read_grid(grid, scenario, settings) if grid else None
+    )
+    print_file_warnings((*planned.file_warnings, *planned.notes))
     for path in scenario.sweep.grid if scenario.sweep else ():
         if path not in planned.paths:
             warn(f"warning: --grid replaces the scenario's grid, so {path} is not varied")
-        elif path in given:
+        elif path in settings:
             warn(f"warning: the scenario's grid overrides {path}; use --grid to choose its values")
-    folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
-    with locked_folder(folder) if out else default_journal_folder(folder, folder) as locked:
-        running = Sweep(planned, folder, saves=locked is not None)
-        _show_plan(running)
+    folder = out or SWEEPS / f"{scenario.name}-{compute_short_id(planned.parameters)}"
+    with lock_directory(folder) if out else lock_default_directory(folder, folder) as locked:
+        sweep_run = Sweep(planned, folder, saves=locked is not None)
+        _print_sweep_plan(sweep_run)
         try:
-            if running.left:
+            if sweep_run.left:
                 with (
                     open_workers(
                         executor, scheduler, workers, fork=state.owns_process, notify=warn
                     ) as pool,
-                    _progress(running) as add,
+                    _show_progress(sweep_run) as add,
                 ):
-                    running.run(pool, pool.count, add, remote=pool.remote)
+                    sweep_run.run(pool, pool.count, add, remote=pool.remote)
         except KeyboardInterrupt:
-            if running.saves:
-                say("", f"stopped: {len(running.rows)} of {planned.total} runs are kept")
-                say("the same command continues")
+            if sweep_run.saves:
+                print_status("", f"stopped: {len(sweep_run.rows)} of {planned.total} runs are kept")
+                print_status("repeat the same command to resume")
             raise
         finally:
-            written = running.write()
-            if written and running.rows:
+            written = sweep_run.write()
+            if written and sweep_run.rows:
                 remember_sweep(folder)
-    _report(running, written, repeat_arguments(file, set, env, env_file), out)
+    _report_sweep_results(sweep_run, written, build_rerun_arguments(file, set, env, env_file), out)
 
 
 def read_seeds(text: str | None) -> list[int] | None:
@@ -103,90 +135,100 @@ def read_seeds(text: str | None) -> list[int] | None:
     from simswarm.scenario.grammar import quantities
 
     try:
-        return list(quantities.seeds(text))
+        return list(quantities.parse_seeds(text))
     except ValueError as error:
         raise InvalidUsage(f"--seeds {text}: {error}; write a range such as 1..200") from error
 
 
-def _show_plan(running: Sweep) -> None:
-    plan = running.plan
+def _print_sweep_plan(sweep_run: Sweep) -> None:
+    plan = sweep_run.plan
     cells = plural(len(plan.cells), "cell")
     seeds = plural(len(plan.seeds), "seed")
-    put_detail(f"{plan.scenario.name}: {cells} × {seeds} = {plural(plan.total, 'run')}")
-    if running.rows:
-        say(f"{len(running.rows):,} of them are done already in {running.folder}")
+    print_detail(f"{plan.scenario.name}: {cells} × {seeds} = {plural(plan.total, 'run')}")
+    if sweep_run.rows:
+        print_status(f"{len(sweep_run.rows):,} runs are already done in {sweep_run.folder}")
 
 
 @contextmanager
-def _progress(running: Sweep) -> Iterator[Callable[[Sequence[Row]], None]]:
-    """Show the runs done, their rate and the failures. Yields a function for new results."""
-    with counted_runs(len(running.rows)) as update:
-        total = running.plan.total
-        yield lambda _: update(len(running.rows), total, f"{running.not_passed} not passed")
+def _show_progress(sweep_run: Sweep) -> Iterator[Callable[[Sequence[Row]], None]]:
+    """Show the number of finished and failed runs. Yield a callback that takes new results."""
+    with show_run_progress(len(sweep_run.rows)) as update:
+        total = sweep_run.plan.total
+        yield lambda _: update(len(sweep_run.rows), total, f"{sweep_run.not_passed} not passed")
 
 
-def _failures(running: Sweep, asked: Sequence[str]) -> list[dict[str, Any]]:
-    """Return the seeds that didn't pass, by cell and verdict, with the command for the first."""
+def _collect_failures(sweep_run: Sweep, base_arguments: Sequence[str]) -> list[dict[str, Any]]:
+    """Return the seeds that didn't pass, grouped by grid cell and verdict.
+
+    Each group includes a command that reruns its first seed.
+    """
     groups: dict[tuple[int, str], list[Row]] = {}
-    for row in running.table():
+    for row in sweep_run.build_table():
         if row["verdict"] != "pass":
             groups.setdefault((row["cell"], row["verdict"]), []).append(row)
     failures = []
     for (number, verdict), rows in groups.items():
         until = rows[0].get("extended_until")
-        arguments = asked if until is None else [*asked, "--until", f"{until:.0f}s"]
+        arguments = (
+            base_arguments if until is None else [*base_arguments, "--until", f"{until:.0f}s"]
+        )
         seeds = [row["seed"] for row in rows]
-        failures.append(failure_json(running.plan.cells[number], verdict, seeds, arguments))
+        failures.append(encode_failure(sweep_run.plan.cells[number], verdict, seeds, arguments))
         if verdict != "bug" and rows[0].get("error"):
             failures[-1]["reason"] = rows[0]["error"]
     return failures
 
 
-def failure_json(
-    cell: Cell, verdict: str, seeds: Sequence[int], asked: Sequence[str]
+def encode_failure(
+    cell: Cell, verdict: str, seeds: Sequence[int], base_arguments: Sequence[str]
 ) -> dict[str, Any]:
-    """Describe seeds of a cell that didn't pass, with the command that repeats the first."""
+    """Return a JSON summary of a cell's seeds that didn't pass, and a command to rerun one."""
     grid = [word for path, value in cell.values for word in ("--set", f"{path}={value}")]
-    command = run_command(*asked, *grid, "--seed", seeds[0])
-    return {"cell": cell.words, "verdict": verdict, "seeds": list(seeds), "again": command}
+    command = format_run_command(*base_arguments, *grid, "--seed", seeds[0])
+    return {"cell": cell.label, "verdict": verdict, "seeds": list(seeds), "again": command}
 
 
 def show_failures(failures: Sequence[dict[str, Any]]) -> None:
-    """Name the seeds that didn't pass, and the commands that repeat them."""
+    """Print the seeds that didn't pass, and the commands that reproduce them."""
     for failure in failures:
         seeds = failure["seeds"]
         more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
         shown = ", ".join(map(str, seeds[:SEEDS_SHOWN]))
-        put_detail(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
+        noun = "seeds" if len(seeds) > 1 else "seed"
+        # Without a grid, the only cell is labeled "all".
+        cell = "" if failure["cell"] == "all" else f" with {failure['cell']}"
+        print_detail(f"{failure['verdict'].upper()}  {noun} {shown}{more}{cell}")
         if "reason" in failure:
-            put_detail(f"  {failure['reason']}")
-        put_detail(f"  again  {failure['again']}", wrap=False)
+            print_detail(f"  {failure['reason']}")
+        print_detail(f"  again  {failure['again']}", wrap=False)
 
 
-def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path | None) -> None:
-    from simswarm.scenario.guesses import guess_lines
+def _report_sweep_results(
+    sweep_run: Sweep, paths: list[Path], base_arguments: Sequence[str], out: Path | None
+) -> None:
+    from simswarm.scenario.assumptions import merge_assumption_lines
 
-    failures = _failures(running, asked)
-    summaries = running.summary()
-    verdicts = Counter(row["verdict"] for row in running.rows)
+    failures = _collect_failures(sweep_run, base_arguments)
+    summaries = sweep_run.summarize_cells()
+    verdicts = Counter(row["verdict"] for row in sweep_run.rows)
     if state.format == "text":
         for summary in summaries:
-            _show_cell(summary)
-        _show_run_lengths(running, summaries)
-        for line in guess_lines(running.guesses()):
-            put_text(f"guess {line}")
+            _print_grid_cell_summary(summary)
+        _show_run_lengths(sweep_run, summaries)
+        for line in merge_assumption_lines(sweep_run.list_assumptions()):
+            print_text(f"assumed {line}")
     else:
-        put_json(_json(running, summaries, paths) | {"failures": failures})
+        print_json(_encode_sweep(sweep_run, summaries, paths) | {"failures": failures})
     show_failures(failures)
-    if failures and (bundles := running.folder / "failures").is_dir():
-        put_detail(f"bundles of the first of these runs are in {bundles}")
-    for row in running.table():
+    if failures and (bundles := sweep_run.folder / "failures").is_dir():
+        print_detail(f"bundles of the first runs that didn't pass are in {bundles}")
+    for row in sweep_run.build_table():
         if row["verdict"] == "bug":
-            say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")
+            print_status(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")
     if paths:
-        put_detail(f"wrote {', '.join(str(path) for path in paths)}")
-        if running.plan.measures:
-            put_detail(f"look  simswarm plot {running.folder}", wrap=False)
+        print_detail(f"wrote {', '.join(str(path) for path in paths)}")
+        if sweep_run.plan.measures:
+            print_detail(f"next  simswarm plot {sweep_run.folder}", wrap=False)
     elif out is not None:
         raise InvalidUsage(f"the sweep has ended, but its tables weren't saved in {out}")
     if verdicts.get("bug"):
@@ -196,34 +238,41 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path |
     raise typer.Exit(UNDECIDED if verdicts.get("undecided") else OK)
 
 
-def _show_run_lengths(running: Sweep, summaries: Sequence[CellSummary]) -> None:
-    from simswarm.report.sample import censoring_notes
+def _show_run_lengths(sweep_run: Sweep, summaries: Sequence[CellSummary]) -> None:
+    from simswarm.report.sample import build_censoring_notes
 
-    for note in censoring_notes(sample for cell in summaries for sample in cell.samples.values()):
-        put_text(note)
-    if extended := sum("extended_until" in row for row in running.rows):
-        put_text(
-            f"extended {plural(extended, 'run')} to measure late times; to repeat such a run, "
-            "pass its extended_until from runs.csv as --until"
+    for note in build_censoring_notes(
+        sample for cell in summaries for sample in cell.samples.values()
+    ):
+        print_text(note)
+    if extended := sum("extended_until" in row for row in sweep_run.rows):
+        summary = f"{extended:,} runs were extended to finish measuring their durations"
+        if extended == 1:
+            summary = "1 run was extended to finish measuring its durations"
+        print_text(
+            f"{summary}; to repeat such a run, pass its extended_until from runs.csv as --until"
         )
 
 
-def _show_cell(summary: CellSummary) -> None:
+def _print_grid_cell_summary(summary: CellSummary) -> None:
     low, high = summary.interval
-    share = f"{summary.passed} of {summary.runs} pass ({low:.1%} to {high:.1%})"
-    put_text(f"{summary.cell.words}: {share}")
+    interval = f"95% confidence interval: {low:.1%} to {high:.1%}"
+    share = f"{summary.passed} of {summary.runs} pass ({interval})"
+    print_text(f"{summary.cell.label}: {share}")
     for name, sample in summary.samples.items():
-        put_text(f"    {name:<20} {sample.words}")
+        print_text(f"    {name:<20} {sample.summary}")
 
 
-def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:
-    from simswarm.analysis.sweep.sweep import summary_rows
+def _encode_sweep(
+    sweep_run: Sweep, summaries: list[CellSummary], paths: list[Path]
+) -> dict[str, Any]:
+    from simswarm.analysis.sweep.sweep import build_summary_rows
 
     return {
-        "scenario": running.plan.scenario.name,
-        "runs": len(running.rows),
-        "folder": str(running.folder),
+        "scenario": sweep_run.plan.scenario.name,
+        "runs": len(sweep_run.rows),
+        "folder": str(sweep_run.folder),
         "files": [str(path) for path in paths],
-        "cells": summary_rows(summaries),
-        "guessed_inputs": running.guesses(),
+        "cells": build_summary_rows(summaries),
+        "assumptions": sweep_run.list_assumptions(),
     }

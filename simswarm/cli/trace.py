@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, InvalidUsage, guarded, refuse_options
-from simswarm.cli.run import duration_option
-from simswarm.cli.state import put, put_detail, put_json, put_json_stream, state, warn
-from simswarm.files.userfiles import refuse_inputs, write_file
+from simswarm.cli.exits import NOT_DETERMINISTIC, InvalidUsage, handle_errors, refuse_options
+from simswarm.cli.run import parse_duration_option
+from simswarm.cli.state import print_detail, print_json, print_json_stream, put, state, warn
+from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
 from simswarm.swarm.base.errors import InvalidSpec
 
 if TYPE_CHECKING:
@@ -21,26 +21,51 @@ if TYPE_CHECKING:
 
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
+KIND = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="GLOB",
+        help="Print only records whose kind matches this pattern, such as 'task.*'. Repeatable.",
+    ),
+]
 
-@guarded
+NODE = Annotated[str | None, typer.Option(metavar="NAME", help="Print only records of this node.")]
+
+SINCE = Annotated[
+    str | None,
+    typer.Option(metavar="TIME", help="Print only records at or after this time, such as 20s."),
+]
+
+UNTIL = Annotated[
+    str | None, typer.Option(metavar="TIME", help="Print only records at or before this time.")
+]
+
+TLA = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="DIR",
+        help="Write the Raft events and their TLA+ specification to this directory, for the "
+        "TLC model checker.",
+    ),
+]
+
+
+@handle_errors
 def trace(
     bundle: BUNDLE,
-    kind: Annotated[
-        list[str] | None, typer.Option(help="Only kinds like this: 'task.*'. May be repeated.")
-    ] = None,
-    node: Annotated[str | None, typer.Option(help="Only records of this node.")] = None,
-    since: Annotated[str | None, typer.Option(help="From here on, such as 20s.")] = None,
-    until: Annotated[str | None, typer.Option(help="Up to here.")] = None,
-    tla: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="DIR", help="Write Raft's events and their TLA+ specification here, for TLC."
-        ),
-    ] = None,
+    kind: KIND = None,
+    node: NODE = None,
+    since: SINCE = None,
+    until: UNTIL = None,
+    tla: TLA = None,
 ) -> None:
-    """Print a run's trace records as NDJSON, or export its Raft events to TLA+.
+    """Print a run's trace as NDJSON, or export its Raft events to TLA+.
 
     With --format json, the records are printed as one object.
+
+    Example:
+        simswarm trace last --kind 'task.*' --since 20s
+        simswarm trace last --tla spec
     """
     if tla is not None:
         filters = {"--kind": bool(kind), "--node": node, "--since": since}
@@ -51,23 +76,25 @@ def trace(
     for pattern in patterns:
         _check_kind(pattern)
     opened = open_bundle(bundle)
-    first = None if since is None else _instant(since, "--since")
-    last = None if until is None else _instant(until, "--until")
+    first = None if since is None else _parse_time(since, "--since")
+    last = None if until is None else _parse_time(until, "--until")
     if first is not None and last is not None and first > last:
         raise InvalidUsage(f"--since {since} is later than --until {until}")
     if node is not None:
         _check_node(node, opened)
-    found = (
+    matches = (
         (line, record)
-        for line, record in opened.pairs()
-        if _matches(record, patterns, node, first, last)
+        for line, record in opened.iter_raw_records()
+        if _passes_filters(record, patterns, node, first, last)
     )
     if state.format == "json":
-        for _ in opened.pairs():
+        for _ in opened.iter_raw_records():
             pass  # a damaged record must be reported before the object has begun
-        put_json_stream({"bundle": str(opened.path)}, "records", (record for _, record in found))
+        print_json_stream(
+            {"bundle": str(opened.path)}, "records", (record for _, record in matches)
+        )
         return
-    for line, _ in found:
+    for line, _ in matches:
         put(line.decode(errors="replace"))
         if state.is_stdout_closed:
             return
@@ -75,8 +102,8 @@ def trace(
 
 def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
     """Replay a run, and write its Raft events with the specification to check them against."""
-    from simswarm.check.raft.formal.tla import TRACE_MODULE, module
-    from simswarm.runner.formal import traced
+    from simswarm.check.raft.formal.tla import TRACE_MODULE, format_module
+    from simswarm.runner.formal import record_raft_events
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
@@ -86,24 +113,24 @@ def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
             "simulate its scenario with simswarm run"
         )
     trace_file = folder / f"{TRACE_MODULE}.tla"
-    refuse_inputs(folder, trace_file, *(folder / name for name in SPECIFICATION))
-    end = None if until is None else duration_option(until, "--until")
-    replayed = traced(load_locked(opened.lock), end)
+    refuse_overwriting_inputs(folder, trace_file, *(folder / name for name in SPECIFICATION))
+    end = None if until is None else parse_duration_option(until, "--until")
+    replayed = record_raft_events(load_locked(opened.lock), end)
     if until is None and replayed.digest != opened.result.get("digest"):
-        warn("the run could not be reproduced: simswarm replay --verify says where it differs")
+        warn("the run could not be reproduced: simswarm replay --verify shows where it differs")
         raise typer.Exit(NOT_DETERMINISTIC)
     count = len(replayed.events)
-    note = f"{opened.path.name}: {count} events of Raft"
-    write_file(trace_file, module(replayed.events, replayed.members, note))
+    note = f"{opened.path.name}: {count} Raft events"
+    write_file(trace_file, format_module(replayed.events, replayed.members, note))
     for name in SPECIFICATION:
         text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
         write_file(folder / name, text)
     if state.format != "text":
-        put_json({"folder": str(folder), "format": "tla", "events": count})
+        print_json({"folder": str(folder), "format": "tla", "events": count})
         return
-    put(f"{folder}: {count} events of Raft, and the specification")
+    put(f"{folder}: {count} Raft events, and the specification")
     command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
-    put_detail(f"check   {command}   (there; docs/how-to/formal.md)", wrap=False)
+    print_detail(f"check   {command}   (in that directory; see docs/how-to/formal.md)", wrap=False)
 
 
 def _check_kind(pattern: str) -> None:
@@ -116,18 +143,20 @@ def _check_kind(pattern: str) -> None:
 
 
 def _check_node(node: str, bundle: Bundle) -> None:
-    """Refuse a name that is neither in the result nor, like a removed node, in the trace."""
+    """Refuse a node name that appears neither in the result nor in the trace."""
     nodes = bundle.result.get("nodes", {})
-    if node not in nodes and not any(record["node"] == node for _, record in bundle.pairs()):
-        raise InvalidUsage(f"--node: the run has no node '{node}'; its nodes: {', '.join(nodes)}")
+    if node not in nodes and not any(
+        record["node"] == node for _, record in bundle.iter_raw_records()
+    ):
+        raise InvalidUsage(f"--node: unknown node '{node}'; expected one of: {', '.join(nodes)}")
 
 
-def _instant(text: str, flag: str) -> float:
+def _parse_time(text: str, flag: str) -> float:
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
-    return sign * duration_option(rest, flag) / 1e9
+    return sign * parse_duration_option(rest, flag) / 1e9
 
 
-def _matches(
+def _passes_filters(
     record: dict[str, Any],
     patterns: list[str],
     node: str | None,

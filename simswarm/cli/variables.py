@@ -1,6 +1,6 @@
-"""`--env` and `--env-file`: variables of stack files from the command line.
+"""Parses `--env` and `--env-file`, which set the variables that are interpolated into stack files.
 
-They are settings of the scenario's `env`, and come before the file's own.
+The variables become overrides of the scenario's `env`, and take precedence over its values.
 """
 
 from __future__ import annotations
@@ -18,59 +18,81 @@ from simswarm.cli.exits import InvalidUsage
 
 ENV = Annotated[
     list[str] | None,
-    typer.Option("--env", help="NAME=VALUE, a variable of stack files; NAME: as it is here."),
+    typer.Option(
+        "--env",
+        metavar="NAME=VALUE",
+        help="Set a variable for interpolation in stack files. NAME alone takes its value "
+        "from your environment. Repeatable.",
+    ),
 ]
 ENV_FILE = Annotated[
-    list[Path] | None, typer.Option("--env-file", help="A file of such variables, one a line.")
+    list[Path] | None,
+    typer.Option(
+        "--env-file",
+        metavar="FILE",
+        help="Read variables from this file, one NAME=VALUE per line. Repeatable.",
+    ),
 ]
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 
 
-def variables(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict[str, str]:
-    """Return the variables that the options name; later ones count, and `--env` before files."""
-    return {one.text: one.value for one in variable_settings(given, files).values()}
+def parse_variable_options(
+    assignments: Sequence[str] | None, files: Sequence[Path] | None
+) -> dict[str, str]:
+    """Return the variables set by `--env` and `--env-file`.
+
+    Later values override earlier ones, and `--env` takes precedence over files.
+    """
+    return {
+        setting.text: setting.value
+        for setting in build_variable_overrides(assignments, files).values()
+    }
 
 
-def variable_settings(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict[str, Any]:
-    """Return the variables that the options name, as settings of a scenario."""
-    from simswarm.scenario.model.environment import BadLine, parse_env_file
-    from simswarm.scenario.text.files import Unreadable, file_text
+def build_variable_overrides(
+    assignments: Sequence[str] | None, files: Sequence[Path] | None
+) -> dict[str, Any]:
+    """Return the variables of `--env` and `--env-file` as scenario overrides, keyed by path."""
+    from simswarm.scenario.model.environment import EnvFileSyntaxError, parse_env_file
+    from simswarm.scenario.text.files import UnreadableFileError, read_text_file
     from simswarm.scenario.text.settings import FlagValue
 
     # an error message may quote a flag's text, so that is the name and never the value
-    found: dict[str, FlagValue] = {}
+    values: dict[str, FlagValue] = {}
     for file in files or ():
         try:
-            for name, value in parse_env_file(file_text(file)).items():
-                found[name] = FlagValue(value, "--env", name, str(file))
-        except Unreadable as error:
+            for name, value in parse_env_file(read_text_file(file)).items():
+                values[name] = FlagValue(value, "--env", name, str(file))
+        except UnreadableFileError as error:
             raise InvalidUsage(f"--env-file: {error.reason}") from None
-        except BadLine as error:
+        except EnvFileSyntaxError as error:
             raise InvalidUsage(f"--env-file {file}: {error}") from None
-    for word in given or ():
+    for word in assignments or ():
         name, equals, value = word.partition("=")
         if _NAME.fullmatch(name) is None:
-            raise InvalidUsage(f"--env: '{name}' is no name of a variable; say NAME=VALUE, or NAME")
+            raise InvalidUsage(
+                f"--env: invalid variable name '{name}'; expected NAME=VALUE or NAME"
+            )
         if not equals and name not in os.environ:
-            raise InvalidUsage(f"--env {name}: there is no such variable here; say {name}=VALUE")
-        found[name] = FlagValue(value if equals else os.environ[name], "--env", name)
-    return {f'env["{name}"]': one for name, one in found.items()}
+            raise InvalidUsage(f"--env {name}: not set in the environment; use {name}=VALUE")
+        values[name] = FlagValue(value if equals else os.environ[name], "--env", name)
+    return {f'env["{name}"]': flag_value for name, flag_value in values.items()}
 
 
-def without_secrets(
-    settings: Iterable[str] | None, given: Iterable[str] | None
+def redact_secret_options(
+    settings: Iterable[str] | None, assignments: Iterable[str] | None
 ) -> tuple[list[str], list[str]]:
-    """Return the options `--set` and `--env` as they may be shown and kept.
+    """Return the values of `--set` and `--env` with secrets removed, safe to print and save.
 
-    Of a secret only the name is left, as `--env NAME`: the shell must have its value.
+    A secret is reduced to `--env NAME`, which takes its value from the environment.
     """
     from simswarm.scenario.model.environment import is_secret
-    from simswarm.scenario.text.settings import steps
+    from simswarm.scenario.text.settings import split_path
 
     harmless, shown = [], []
     for word in settings or ():
         path, _, value = word.partition("=")
-        top, *below = steps(path)
+        top, *below = split_path(path)
         if top == "env" and below and is_secret(below[0], value):
             shown.append(below[0])
         elif top == "env" and not below:
@@ -79,35 +101,47 @@ def without_secrets(
             shown += names
         else:
             harmless.append(word)
-    for word in given or ():
+    for word in assignments or ():
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
     return harmless, shown
 
 
-def _split_secrets(word: str) -> tuple[str, list[str]]:
-    """Return the setting `env={…}` without its secrets, and their names."""
-    from simswarm.scenario.grammar.forms import text_of
+def _split_secrets(assignment: str) -> tuple[str, list[str]]:
+    """Remove the secret variables from a `--set env={…}` argument.
+
+    Return the remaining argument and the names of the removed variables.
+    """
+    from simswarm.scenario.grammar.forms import get_source_text
     from simswarm.scenario.model.environment import is_secret
     from simswarm.scenario.text.settings import parse_setting
 
-    path, data = parse_setting(word)
+    path, data = parse_setting(assignment)
     if not isinstance(data, dict):
-        return word, []
+        return assignment, []
     # a float would lose its spelling: 1.10
-    data = {name: text_of(one) if isinstance(one, float) else one for name, one in data.items()}
-    names = [name for name, one in data.items() if is_secret(str(name), str(one))]
-    rest = {name: one for name, one in data.items() if name not in names}
-    return (f"{path}={json.dumps(rest)}" if names else word), names
+    data = {
+        name: get_source_text(value) if isinstance(value, float) else value
+        for name, value in data.items()
+    }
+    names = [name for name, value in data.items() if is_secret(str(name), str(value))]
+    rest = {name: value for name, value in data.items() if name not in names}
+    return (f"{path}={json.dumps(rest)}" if names else assignment), names
 
 
-def _version(text: str | None) -> str | None:
+def _validate_client_version(text: str | None) -> str | None:
     if text is not None and not re.fullmatch(r"\d{1,4}(\.\d{1,4}){0,2}", text):
-        raise typer.BadParameter(f"'{text}' is no version of docker, such as 20.10 or 28")
+        raise typer.BadParameter(
+            f"'{text}' is not a docker version; expected one such as 20.10 or 28"
+        )
     return text
 
 
 CLIENT = Annotated[
     str | None,
-    typer.Option(callback=_version, help="The docker client that reads stack files: 20.10 or 28."),
+    typer.Option(
+        callback=_validate_client_version,
+        metavar="VERSION",
+        help="Parse stack files like this version of the docker client: 20.10 or 28.",
+    ),
 ]

@@ -1,4 +1,4 @@
-"""`simswarm view`: a run, two runs, or the steps of Raft as one HTML file."""
+"""`simswarm view`: renders a run, two runs side by side, or the Raft steps as an HTML file."""
 
 from __future__ import annotations
 
@@ -10,80 +10,125 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle, reporting_damage
-from simswarm.cli.exits import InvalidUsage, guarded
+from simswarm.cli.bundles import open_bundle, translate_bundle_errors
+from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.outputs import save_run
-from simswarm.cli.run import SET, duration_option, perform, repeat_arguments, settings
-from simswarm.cli.state import put, put_result, say
-from simswarm.files.userfiles import check_outputs, is_input
+from simswarm.cli.run import (
+    SET,
+    build_rerun_arguments,
+    parse_duration_option,
+    parse_set_options,
+    run_with_progress,
+)
+from simswarm.cli.state import print_result, print_status, put
+from simswarm.files.userfiles import check_outputs, is_protected_input_file
 
 if TYPE_CHECKING:
     from simswarm.report.viewer import Recording
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
+SOURCE = Annotated[
+    str,
+    typer.Argument(
+        metavar="SOURCE", help="A run bundle, a scenario, or 'last' for the most recent run."
+    ),
+]
 
-@guarded
+OTHER = Annotated[
+    str | None,
+    typer.Argument(metavar="OTHER", help="A second bundle or scenario, to show side by side."),
+]
+
+SAVE = Annotated[
+    Path | None,
+    typer.Option(metavar="FILE", help="Write the page to this file instead of opening a browser."),
+]
+
+AT = Annotated[
+    str | None,
+    typer.Option(metavar="TIME", help="Open the page at this time of the run, such as 25s."),
+]
+
+PREDICT = Annotated[bool, typer.Option("--predict", help="Hide the verdict and upcoming events.")]
+
+RAFT = Annotated[bool, typer.Option("--raft", help="Show the Raft protocol step by step.")]
+
+BETWEEN = Annotated[
+    str | None,
+    typer.Option(
+        metavar="START..END", help="With --raft, show only this time window, such as 20s..32s."
+    ),
+]
+
+SEED = Annotated[
+    int | None,
+    typer.Option(min=0, metavar="N", help="Use this random seed instead of the scenario's seed."),
+]
+
+
+@handle_errors
 def view(
-    source: Annotated[str, typer.Argument(help="A run bundle ('last': the newest) or a scenario.")],
-    other: Annotated[str | None, typer.Argument(help="A second one, to show beside it.")] = None,
-    save: Annotated[
-        Path | None, typer.Option(help="Write the page here, and open no browser.")
-    ] = None,
-    at: Annotated[str | None, typer.Option(help="Open at this moment, such as 25s.")] = None,
-    predict: Annotated[
-        bool, typer.Option("--predict", help="Hide the verdict and what comes next.")
-    ] = False,
-    raft: Annotated[bool, typer.Option("--raft", help="Show the steps of Raft.")] = False,
-    between: Annotated[
-        str | None, typer.Option(help="With --raft: only these steps, such as 20s..32s.")
-    ] = None,
-    seed: Annotated[int | None, typer.Option(help="Instead of a scenario's own.", min=0)] = None,
+    source: SOURCE,
+    other: OTHER = None,
+    save: SAVE = None,
+    at: AT = None,
+    predict: PREDICT = False,
+    raft: RAFT = False,
+    between: BETWEEN = None,
+    seed: SEED = None,
     set: SET = None,
 ) -> None:
-    """Show a run as one HTML file that works offline."""
-    from simswarm.report.viewer import raft_page, swarm_page
+    """Show a run as an interactive, self-contained HTML page.
+
+    Example:
+        simswarm view last
+        simswarm view leader-crash --raft --between 20s..32s --save raft.html
+    """
+    from simswarm.report.viewer import build_raft_page, build_swarm_page
     from simswarm.swarm.base.errors import InvalidSpec
 
-    moment = None if at is None else duration_option(at, "--at")
-    window = None if between is None else _window(between)
+    moment = None if at is None else parse_duration_option(at, "--at")
+    window = None if between is None else _parse_window(between)
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):
-        raise InvalidUsage("--seed and --set change a scenario; a bundle's run is fixed")
+        raise InvalidUsage("--seed and --set apply only to a scenario, not to a saved bundle")
     if save is not None and (save.is_dir() or save.suffix in (".swrun", ".yaml", ".yml")):
-        raise InvalidUsage(f"--save {save}: name a file for the page, such as run.html")
+        raise InvalidUsage(f"--save {save}: expected a file name for the page, such as run.html")
     bundles = _open_runs(names, seed, set, save)
     raft = raft or any("hunt" in bundle.result for bundle in bundles)
     if raft and (other is not None or predict):
-        raise InvalidUsage("the steps of Raft are shown for one run, and without --predict")
+        raise InvalidUsage("the Raft view shows a single run, and doesn't support --predict")
     if window is not None and not raft:
-        raise InvalidUsage("--between selects steps of Raft: add --raft, or use --at")
-    recordings = [_with_full_trace(bundle) if raft else _read(bundle) for bundle in bundles]
+        raise InvalidUsage("--between selects Raft steps: add --raft, or use --at")
+    recordings = [
+        _read_with_full_trace(bundle) if raft else _read_recording(bundle) for bundle in bundles
+    ]
     try:
-        with reporting_damage(*bundles):
+        with translate_bundle_errors(*bundles):
             if raft:
-                page = raft_page(recordings[0], between=window, at=moment)
+                page = build_raft_page(recordings[0], between=window, at=moment)
             else:
-                page = swarm_page(*recordings, at=moment, predict=predict)
+                page = build_swarm_page(*recordings, at=moment, predict=predict)
     except InvalidSpec as error:
         raise InvalidUsage(error.message) from None
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
     path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
-    put_result({"page": str(path)}, lambda: put(str(path)))
+    print_result({"page": str(path)}, lambda: put(str(path)))
     if save is None and _has_display():
         import webbrowser
 
         webbrowser.open(path.resolve().as_uri())
 
 
-def _window(text: str) -> tuple[int, int]:
+def _parse_window(text: str) -> tuple[int, int]:
     first, dots, last = text.partition("..")
     if not dots:
         raise InvalidUsage(f"--between {text}: expected two times, such as 20s..32s")
-    start, end = duration_option(first, "--between"), duration_option(last, "--between")
+    start, end = parse_duration_option(first, "--between"), parse_duration_option(last, "--between")
     if end < start:
         raise InvalidUsage(
-            f"--between {text}: it ends before it starts; did you mean {last}..{first}?"
+            f"--between {text}: the end is before the start; did you mean {last}..{first}?"
         )
     return start, end
 
@@ -97,42 +142,49 @@ def _is_bundle(name: str) -> bool:
 def _open_runs(
     names: list[str], seed: int | None, set: list[str] | None, save: Path | None
 ) -> list[Bundle]:
-    """Read all inputs, check the output, and only then run those inputs that are scenarios."""
+    """Return a run for each input, by opening bundles and simulating scenarios.
+
+    All inputs and the output path are validated first.
+    """
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
     bundles = {name: open_bundle(name) for name in names if _is_bundle(name)}
     scenarios = {
-        name: load_scenario(find_scenario(name), settings(set or []), runnable=True)
+        name: load_scenario(find_scenario(name), parse_set_options(set or []), runnable=True)
         for name in names
         if name not in bundles
     }
     check_outputs({"--save": save})
     for name, scenario in scenarios.items():
-        bundles[name] = _run(name, scenario, seed, set)
+        bundles[name] = _run_scenario(name, scenario, seed, set)
     return [bundles[name] for name in names]
 
 
-def _run(name: str, scenario: Scenario, seed: int | None, set: list[str] | None) -> Bundle:
+def _run_scenario(name: str, scenario: Scenario, seed: int | None, set: list[str] | None) -> Bundle:
     """Run a scenario, and return its bundle."""
-    from simswarm.cli.show import run_command
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, bundle_name
+    from simswarm.cli.show import format_run_command
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, format_bundle_name
 
-    done = perform(scenario, seed, None, with_header=False)
-    if done.recorded_digest is not None and done.misses_recorded_digest:
-        say(f"warning: {done.recorded_digest.message}", style="yellow")
-    done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
-    path = DEFAULT_FOLDER / bundle_name(scenario.name, done.seed, done.digest)
-    if is_input(path):  # the other run on the page has the same digest
+    finished_run = run_with_progress(scenario, seed, None, with_header=False)
+    if finished_run.recorded_digest is not None and finished_run.misses_recorded_digest:
+        print_status(f"warning: {finished_run.recorded_digest.message}", style="yellow")
+    finished_run.command = format_run_command(
+        *build_rerun_arguments(name, set), "--seed", finished_run.seed
+    )
+    path = DEFAULT_FOLDER / format_bundle_name(
+        scenario.name, finished_run.seed, finished_run.digest
+    )
+    if is_protected_input_file(path):  # the other run on the page has the same digest
         path = path.with_stem(f"{path.stem}-again")
-    return Bundle(save_run(done, path))
+    return Bundle(save_run(finished_run, path))
 
 
-def _read(bundle: Bundle) -> Recording:
+def _read_recording(bundle: Bundle) -> Recording:
     from simswarm.report.viewer import Recording
     from simswarm.scenario.loading.load import load_locked
 
-    with reporting_damage(bundle):
+    with translate_bundle_errors(bundle):
         result = bundle.result
         if problem := bundle.integrity_problem:
             # The page is passed on without the warning that the terminal shows.
@@ -142,26 +194,26 @@ def _read(bundle: Bundle) -> Recording:
         return Recording(load_locked(bundle.lock), result, bundle.trace(), bundle.command)
 
 
-def _with_full_trace(bundle: Bundle) -> Recording:
-    """Read a bundle; run its scenario again if the trace lacks the steps of Raft.
+def _read_with_full_trace(bundle: Bundle) -> Recording:
+    """Read a bundle, and rerun its scenario if the trace doesn't include the Raft steps.
 
     Raises:
-        InvalidUsage: that doesn't give the same run.
+        InvalidUsage: The bundle is from a live run, or the rerun differs from the saved run.
     """
     if bundle.meta.get("live"):
         raise InvalidUsage(
             f"{bundle.path} is a live run, which can't be repeated to record its steps"
         )
-    recording = _read(bundle)
+    recording = _read_recording(bundle)
     if recording.has_raft_steps:
         return recording
-    say("running it again to record every message")
+    print_status("repeating the run to record every message")
     fully_traced = recording.scenario.model_copy(update={"x_trace": "full"})
-    again = perform(fully_traced, None, None, with_header=False)
+    again = run_with_progress(fully_traced, None, None, with_header=False)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
         raise InvalidUsage(
-            f"{bundle.path} was made by simswarm {version} and runs differently now: "
+            f"{bundle.path} was made by simswarm {version} and runs differently in this version: "
             "view its scenario instead"
         )
     return replace(again.recording(), command=bundle.command)

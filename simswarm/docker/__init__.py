@@ -1,5 +1,5 @@
-"""Docker's formats and its client: all that turns what people write into specs, and back.
+"""Docker's file formats and command-line client: converts user input to Swarm specs, and back.
 
-`client` has the command lines (`docker service update …`), `compose` the stack files, and `api` the
-JSON of the Engine API. The modules beside them are shared by the three.
+`client` implements the command lines (`docker service update …`), `compose` loads stack files, and
+`api` converts the JSON of the Engine API. The other modules are shared by these three packages.
 """

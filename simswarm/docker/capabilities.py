@@ -1,4 +1,4 @@
-"""Linux capabilities of containers, as docker writes and combines them."""
+"""Normalizes and combines the Linux capabilities of containers, as the Docker CLI does."""
 
 from __future__ import annotations
 
@@ -7,27 +7,30 @@ from collections.abc import Iterable
 ALL, RESET = "ALL", "RESET"
 
 
-def capabilities(names: Iterable[str]) -> dict[str, None]:
-    """Write capabilities as the engine does, each once: `CAP_NET_ADMIN`."""
-    found: dict[str, None] = {}
+def normalize_capabilities(names: Iterable[str]) -> dict[str, None]:
+    """Normalize capability names to the form `CAP_NET_ADMIN`, and remove duplicates."""
+    normalized: dict[str, None] = {}
     for name in names:
         upper = name.strip().upper()
         is_special = upper in (ALL, RESET) or upper.startswith("CAP_")
-        found[upper if is_special else f"CAP_{upper}"] = None
-    return found
+        normalized[upper if is_special else f"CAP_{upper}"] = None
+    return normalized
 
 
-def in_effect(names: Iterable[str]) -> tuple[str, ...]:
-    """Sort capabilities; `ALL` takes the place of all others."""
+def effective_capabilities(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the capabilities sorted, or only `ALL` if it is among them."""
     return (ALL,) if ALL in names else tuple(sorted(names))
 
 
 def initial_capabilities(
     add: Iterable[str], drop: Iterable[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return a new service's capabilities to add and to drop; one in both lists is added."""
-    added, dropped = in_effect(capabilities(add)), in_effect(capabilities(drop))
+    """Return the capabilities that a new service adds and drops. Adding takes precedence."""
+    added, dropped = (
+        effective_capabilities(normalize_capabilities(add)),
+        effective_capabilities(normalize_capabilities(drop)),
+    )
     return (
-        tuple(one for one in added if one != RESET),
-        tuple(one for one in dropped if one != RESET and one not in added),
+        tuple(name for name in added if name != RESET),
+        tuple(name for name in dropped if name != RESET and name not in added),
     )

@@ -1,4 +1,4 @@
-"""Errors of commands, with the texts that docker prints on stderr.
+"""Exceptions for failed docker commands, and the messages that Docker prints on stderr.
 
 Source: recorded from docker 20.10.24 (client and engine).
 """
@@ -19,22 +19,25 @@ _WITHOUT_CODE = (
     "invalid join token",
     "remote CA does not match",
 )
-"""Messages of the engine itself, not of the swarm's API."""
+"""Prefixes of errors that come from the engine rather than swarmkit, and have no gRPC code."""
 _CODE_UNKNOWN = (
     "update out of sequence",
     "The swarm does not have a leader",
     "raft: failed to process the request",
 )
-"""Texts that swarmkit returns as plain errors: they reach the client with the code Unknown."""
+"""Messages that swarmkit returns as plain errors, so the client sees the gRPC code Unknown."""
 FROM_DAEMON = "Error response from daemon: "
 EXIT_STATUS = "exit status 1"
-"""The last line of a failed `network rm`, since the client 28."""
+"""The last line that a failed `docker network rm` prints, since Docker CLI version 28."""
 NO_SUCH = "Error: No such "
-"""The beginning of the client's message about an unknown name."""
+"""The prefix of the client's error for an object that does not exist."""
 
 
 class Refusal(Exception):
-    """A command fails with this message on stderr; `output` was printed before."""
+    """The exception for a failed docker command.
+
+    `output` is what the command printed on stdout, and `error` is its message on stderr.
+    """
 
     def __init__(self, error: str, output: str = "") -> None:
         super().__init__(error)
@@ -42,7 +45,10 @@ class Refusal(Exception):
 
 
 class NameNotResolved(Refusal):
-    """A name means no object, or several. `message` is the engine's text, `error` the client's."""
+    """The error for a name that matches no object, or several.
+
+    `message` is the engine's wording, and `error` is the client's.
+    """
 
     def __init__(self, kind: str, name: str, message: str, *, ambiguous: bool = False) -> None:
         super().__init__(FROM_DAEMON + message if ambiguous else f"{NO_SUCH}{kind}: {name}")
@@ -52,21 +58,21 @@ class NameNotResolved(Refusal):
         return self.message
 
 
-def daemon_error(failed: CallFailed) -> str:
-    """Put a refused request in the client's words."""
+def format_daemon_error(failed: CallFailed) -> str:
+    """Format a failed request as the Docker CLI prints it."""
     unknown_network = failed.code == NotFound.code and failed.message.startswith("network ")
     if not failed.code or unknown_network or failed.message.startswith(_WITHOUT_CODE):
         return FROM_DAEMON + failed.message
     code = "unknown" if failed.message.startswith(_CODE_UNKNOWN) else failed.code
-    return FROM_DAEMON + rpc_error(code, failed.message)
+    return FROM_DAEMON + format_rpc_error(code, failed.message)
 
 
-def rpc_error(code: str, message: str) -> str:
-    """Write an error of the swarm's API as gRPC does."""
+def format_rpc_error(code: str, message: str) -> str:
+    """Format a swarmkit error as a gRPC status message."""
     name = "".join(word.capitalize() for word in code.split())
     return f"rpc error: code = {name} desc = {message}"
 
 
-def template_error(error: BadTemplate) -> str:
-    """Put an error in a template of `--format` in the client's words."""
+def format_template_error(error: BadTemplate) -> str:
+    """Format an error in a `--format` template as the Docker CLI prints it."""
     return f"template parsing error: {error.message}"

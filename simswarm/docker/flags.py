@@ -1,9 +1,9 @@
-"""Split docker's command lines into flags, their values, and other words.
+"""Parses docker command lines into flags, flag values and positional arguments.
 
     --name web   --name=web   -e A=1   -eA=1   -dq   --detach=false   --
 
-Refusals have the words of docker's own parser. A flag that may be repeated collects its values;
-of any other the last one counts.
+Errors use the messages of Docker's own parser. A repeatable flag collects all its values; for any
+other flag, the last value wins.
 
 Source: spf13/pflag flag.go, as docker uses it.
 """
@@ -22,21 +22,30 @@ FALSE = ("0", "f", "F", "false", "FALSE", "False")
 
 
 class UsageError(SimswarmError):
-    """docker's client refuses a command by itself. `word` is the part of the line to blame."""
+    """The error for a command line that the Docker CLI refuses without contacting the daemon."""
 
     code = "invalid argument"
 
     def __init__(self, message: str, word: str = "") -> None:
+        """Create the error.
+
+        Args:
+            message: The description of the error.
+            word: The command-line argument that caused the error, if it is known.
+        """
         super().__init__(message)
         self.word = word
 
 
 class BadValue(ValueError):
-    """A text can't be parsed; the message is docker's."""
+    """The error for a value that cannot be parsed, with Docker's message."""
 
 
 class BadRequest(BadValue):
-    """A bad value that docker notices only when it builds the request, so it names no flag."""
+    """An invalid flag value that the Docker CLI detects only when it builds the API request.
+
+    Unlike other usage errors, the message does not name the flag.
+    """
 
 
 _ESCAPES = {
@@ -53,41 +62,40 @@ _ESCAPES = {
 }
 
 
-def quoted(text: str) -> str:
-    """Put a text in quotes, as Go prints it with `%q`."""
+def go_quote(text: str) -> str:
+    """Quote and escape a string, like Go's `%q`."""
     return '"' + "".join(_ESCAPES.get(letter, letter) for letter in text) + '"'
 
 
 class Flag(NamedTuple):
-    """A flag of docker's."""
+    """The definition of a Docker CLI flag."""
 
     name: str
     kind: Kind = "text"
     shorthand: str = ""
     supported: bool = True
-    """False: simswarm refuses a command that has it."""
+    """False if the flag exists in Docker, but simswarm refuses commands that use it."""
     check: Callable[[str], object] | None = None
-    """Parses a value to find errors that docker reports before any other."""
+    """A validator that runs during flag parsing, so its errors are reported before all others."""
 
     def refuse(self, value: str, reason: object) -> UsageError:
-        """Write docker's message about a wrong value of the flag."""
+        """Return Docker's usage error for an invalid value of this flag."""
         name = f"-{self.shorthand}, --{self.name}" if self.shorthand else f"--{self.name}"
-        return UsageError(f'invalid argument {quoted(value)} for "{name}" flag: {reason}', value)
+        return UsageError(f'invalid argument {go_quote(value)} for "{name}" flag: {reason}', value)
 
 
 class ListFormat(NamedTuple):
     """The `--format` and `--quiet` options of a list command."""
 
     format: str = ""
-    """A template, `table TEMPLATE`, `json`, or nothing."""
+    """A Go template, `table TEMPLATE`, `json`, or an empty string for the default table."""
     quiet: bool = False
 
 
-class Parsed(NamedTuple):
-    """The values of the flags that were given, and the other words.
+class ParsedArguments(NamedTuple):
+    """The flags and positional arguments of a parsed command line.
 
-    Raises (the methods that read values):
-        UsageError: the value isn't what the flag takes, in docker's words.
+    The methods that convert values raise `UsageError`, with Docker's message, for an invalid value.
     """
 
     flags: Mapping[str, Flag]
@@ -102,36 +110,36 @@ class Parsed(NamedTuple):
 
     @property
     def list_format(self) -> ListFormat:
-        """The format of a list."""
+        """The output format selected by `--format` and `--quiet`."""
         return ListFormat(self.last("format") or "", self.is_set("quiet"))
 
     def last(self, name: str) -> str | None:
-        """The value of a flag, None if it wasn't given."""
+        """Return the last value of a flag, or None if the flag was not given."""
         values = self.given.get(name)
         return values[-1] if values else None
 
     def all(self, name: str) -> tuple[str, ...]:
-        """Every value of a flag."""
+        """Return all values of a flag, in order."""
         return tuple(self.given.get(name, ()))
 
     def is_set(self, name: str) -> bool:
-        """Tell whether a switch is on."""
+        """Return True if a boolean flag was given and is true."""
         return self.last(name) in TRUE
 
-    def switch(self, name: str) -> bool | None:
-        """Tell whether a switch is on; None if it isn't given."""
+    def get_optional_bool(self, name: str) -> bool | None:
+        """Return the value of a boolean flag, or None if the flag was not given."""
         return self.is_set(name) if name in self.given else None
 
-    def one(self, name: str, read: Callable[[str], T]) -> T | None:
-        """Read the value of a flag; None if it wasn't given."""
+    def convert_last(self, name: str, read: Callable[[str], T]) -> T | None:
+        """Convert the last value of a flag with `read`. Return None if the flag was not given."""
         text = self.last(name)
-        return None if text is None else self._read(name, text, read)
+        return None if text is None else self._convert_value(name, text, read)
 
-    def each(self, name: str, read: Callable[[str], T]) -> tuple[T, ...]:
-        """Read every value of a flag that may be repeated."""
-        return tuple(self._read(name, text, read) for text in self.all(name))
+    def convert_all(self, name: str, read: Callable[[str], T]) -> tuple[T, ...]:
+        """Convert every value of a repeatable flag with `read`."""
+        return tuple(self._convert_value(name, text, read) for text in self.all(name))
 
-    def _read(self, name: str, text: str, read: Callable[[str], T]) -> T:
+    def _convert_value(self, name: str, text: str, read: Callable[[str], T]) -> T:
         try:
             return read(text)
         except BadRequest as error:
@@ -140,19 +148,19 @@ class Parsed(NamedTuple):
             raise self.flags[name].refuse(text, error) from None
 
 
-def one_of(
+def make_choice_parser(
     known: Mapping[str, T], refusal: str, *, any_case: bool = False
 ) -> Callable[[str], T | None]:
-    """Make a function that reads one of a few words; `refusal` is the engine's error for others.
+    """Return a parser for a flag that accepts only the values in `known`.
 
-    An empty text means the default, except for the words of nodes, which may be in `any_case`.
+    `refusal` is the format string of the Docker Engine error for any other value.
     """
 
     def read(text: str) -> T | None:
-        found = known.get(text.lower() if any_case else text)
-        if found is None and (text or any_case):
+        value = known.get(text.lower() if any_case else text)
+        if value is None and (text or any_case):
             raise BadRequest(f"Error response from daemon: {refusal.format(text)}")
-        return found
+        return value
 
     return read
 
@@ -166,11 +174,11 @@ QUIET = Flag("quiet", "switch", "q")
 
 
 class FlagSet:
-    """The flags that a command knows.
+    """The flags that a command accepts.
 
     Args:
-        flags: The flags.
-        interspersed: Whether flags may follow other words.
+        flags: The flag definitions.
+        interspersed: If True, flags may follow positional arguments.
     """
 
     __slots__ = ("_by_shorthand", "_interspersed", "by_name")
@@ -181,14 +189,14 @@ class FlagSet:
         self._interspersed = interspersed
 
     def with_flags(self, *flags: Flag) -> FlagSet:
-        """Return a set that has these flags, too."""
+        """Return a copy of this set with additional flags."""
         return FlagSet(*self.by_name.values(), *flags, interspersed=self._interspersed)
 
-    def parse(self, words: Sequence[str]) -> Parsed:
-        """Tell flags, values and other words apart.
+    def parse(self, words: Sequence[str]) -> ParsedArguments:
+        """Split a command's words into flags with their values, and positional arguments.
 
         Raises:
-            UsageError: in docker's words.
+            UsageError: A flag is unknown or malformed, or has an invalid value.
         """
         given: dict[str, list[str]] = {}
         rest: list[str] = []
@@ -199,17 +207,19 @@ class FlagSet:
                 rest.extend(remaining)
                 break
             if word.startswith("--"):
-                self._long(word, remaining, given)
+                self._parse_long_flag(word, remaining, given)
             elif word.startswith("-") and len(word) > 1:
-                self._shorthands(word, remaining, given)
+                self._parse_shorthands(word, remaining, given)
             else:
                 rest.append(word)
                 if not self._interspersed:
                     rest.extend(remaining)
                     break
-        return Parsed(self.by_name, given, tuple(rest))
+        return ParsedArguments(self.by_name, given, tuple(rest))
 
-    def _long(self, word: str, remaining: list[str], given: dict[str, list[str]]) -> None:
+    def _parse_long_flag(
+        self, word: str, remaining: list[str], flag_values: dict[str, list[str]]
+    ) -> None:
         name, equals, value = word[2:].partition("=")
         if not name or name.startswith("-"):
             raise UsageError(f"bad flag syntax: {word}", word)
@@ -227,9 +237,11 @@ class FlagSet:
                 value = remaining.pop(0)
             else:
                 raise UsageError(f"flag needs an argument: --{name}", word)
-        _add_value(flag, value, given)
+        _add_flag_value(flag, value, flag_values)
 
-    def _shorthands(self, word: str, remaining: list[str], given: dict[str, list[str]]) -> None:
+    def _parse_shorthands(
+        self, word: str, remaining: list[str], flag_values: dict[str, list[str]]
+    ) -> None:
         letters = word[1:]
         while letters:
             letter, letters = letters[0], letters[1:]
@@ -246,22 +258,22 @@ class FlagSet:
                 value = remaining.pop(0)
             else:
                 raise UsageError(f"flag needs an argument: '{letter}' in {word}", word)
-            _add_value(flag, value, given)
+            _add_flag_value(flag, value, flag_values)
 
 
-def _add_value(flag: Flag, value: str, given: dict[str, list[str]]) -> None:
-    """Add a value; refuse a wrong one even if a later one takes its place."""
+def _add_flag_value(flag: Flag, value: str, flag_values: dict[str, list[str]]) -> None:
+    """Validate and record a flag value. An invalid value fails even if a later one overrides it."""
     if flag.kind == "switch" and value not in TRUE + FALSE:
-        raise flag.refuse(value, f"strconv.ParseBool: parsing {quoted(value)}: invalid syntax")
+        raise flag.refuse(value, f"strconv.ParseBool: parsing {go_quote(value)}: invalid syntax")
     if flag.check is not None:
         try:
             flag.check(value)
         except BadRequest:
-            pass  # docker notices it later
+            pass  # docker reports this later, when it builds the request
         except BadValue as error:
             raise flag.refuse(value, error) from None
     if flag.kind == "filter" and not value:
         return
     if flag.kind == "filter" and "=" not in value:
         raise flag.refuse(value, "bad format of filter (expected name=value)")
-    given.setdefault(flag.name, []).append(value)
+    flag_values.setdefault(flag.name, []).append(value)

@@ -20,8 +20,8 @@ _PIECE = re.compile(
 )
 
 
-def shell_words(text: str) -> tuple[str, ...]:
-    """Split a text at spaces outside quotes. A word that begins with `#` begins a comment.
+def split_shell_words(text: str) -> tuple[str, ...]:
+    """Split a string at whitespace outside quotes. A word that begins with `#` starts a comment.
 
     Raises:
         BadValue: a quote isn't closed, or nothing follows the last backslash.
@@ -36,7 +36,8 @@ def shell_words(text: str) -> tuple[str, ...]:
         while at < len(text) and text[at] not in _SPACE:
             piece = _PIECE.match(text, at)
             if piece is None:
-                is_escape = len(text) - len(text.rstrip("\\")) & 1 and text[at] != "'"
+                trailing_backslashes = len(text) - len(text.rstrip("\\"))
+                is_escape = trailing_backslashes % 2 == 1 and text[at] != "'"
                 ending = "after escape character" if is_escape else "when expecting closing quote"
                 raise BadValue(f"EOF found {ending}")
             if piece["double"] is not None:

@@ -24,10 +24,10 @@ _DEFAULTS: Mapping[str, Value] = {
     "health": HealthCheck(),
     "endpoint": EndpointSpec(),
 }
-"""Values for fields that are None before one of their own fields is changed."""
+"""The initial value of each optional spec section, used when a field inside it is first set."""
 
 
-def default_settings(spec: ServiceSpec) -> ServiceSpec:
+def with_default_settings(spec: ServiceSpec) -> ServiceSpec:
     """Fill in Swarm's defaults for settings that are None, as `service inspect` does."""
     for path, default in (
         ("task.container.stop_grace", STOP_GRACE),
@@ -41,7 +41,10 @@ def default_settings(spec: ServiceSpec) -> ServiceSpec:
 
 
 def edit_field(item: Any, path: str, edit: Callable[[Any, Any], Any], argument: Any) -> Any:
-    """Replace the field at a path by `edit(old value, argument)`."""
+    """Return a copy of `item` in which the field at a dotted `path` has a new value.
+
+    The new value is `edit(old_value, argument)`.
+    """
     name, _, rest = path.partition(".")
     old = getattr(item, name)
     if rest:

@@ -1,10 +1,10 @@
-"""Parse the values of docker's flags and of Compose: sizes, durations, ports, mounts, key=value.
+"""Parses Docker flag and Compose values: sizes, durations, ports, mounts and key=value pairs.
 
-Every function reads one text and returns a value of the model, or raises `BadValue` with docker's
-own words.
+Each parser converts a string to a simswarm value, or raises `BadValue` with Docker's message. Dates
+are parsed in `client/dates.py`.
 
 Source: docker/cli opts (port.go, mount.go, opts.go), docker/go-units, Go's time, strconv and
-encoding/csv; texts recorded from docker 20.10.24. Not here: dates (`dates.py`).
+encoding/csv; messages recorded from docker 20.10.24.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Mapping
 from fractions import Fraction
 from typing import TypeAlias, TypeVar, get_args
 
-from simswarm.docker.flags import FALSE, TRUE, BadRequest, BadValue, quoted
+from simswarm.docker.flags import FALSE, TRUE, BadRequest, BadValue, go_quote
 from simswarm.swarm.base.errors import Unsupported
-from simswarm.swarm.base.numerals import scaled, whole_number
+from simswarm.swarm.base.numerals import parse_scaled_decimal, parse_unsigned
 from simswarm.swarm.base.time import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.secrets_configs import Reference
@@ -29,7 +29,10 @@ WordT = TypeVar("WordT", bound=str)
 
 UINT_MAX = 2**64 - 1
 MAX_REPLICAS = 100_000
-"""A run with this many tasks takes minutes and a gigabyte."""
+"""The maximum number of replicas per service that simswarm supports.
+
+Simulating a service of this size takes minutes and a gigabyte of memory.
+"""
 _INT_MIN = -(2**63)
 _UNITS = {
     "ns": 1,
@@ -47,15 +50,15 @@ _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 _RATIONAL = re.compile(
     r"[-+]?(\d{1,30}(\.\d{0,30})?|\.\d{1,30})(e[-+]?\d{1,2}|/\d{1,30})?", re.ASCII
 )
-_PROTOCOLS: Mapping[str, PortProtocol] = {one: one for one in get_args(PortProtocol)}
-_MODES: Mapping[str, PortMode] = {one: one for one in get_args(PortMode)}
+_PROTOCOLS: Mapping[str, PortProtocol] = {name: name for name in get_args(PortProtocol)}
+_MODES: Mapping[str, PortMode] = {name: name for name in get_args(PortMode)}
 MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe")
 _MOUNT_OPTIONS = ("bind", "volume", "tmpfs")
 
 
-def duration(text: str) -> Duration:
+def parse_duration(text: str) -> Duration:
     """Parse a duration like Go's time.ParseDuration."""
-    invalid = BadValue(f"time: invalid duration {quoted(text)}")
+    invalid = BadValue(f"time: invalid duration {go_quote(text)}")
     digits = text[1:] if text.startswith(("+", "-")) else text
     if digits == "0":
         return 0
@@ -68,73 +71,74 @@ def duration(text: str) -> Duration:
             raise invalid
         number, unit = piece.groups()
         if not unit:
-            raise BadValue(f"time: missing unit in duration {quoted(text)}")
+            raise BadValue(f"time: missing unit in duration {go_quote(text)}")
         if unit not in _UNITS:
-            raise BadValue(f"time: unknown unit {quoted(unit)} in duration {quoted(text)}")
-        total += scaled(number, _UNITS[unit])
+            raise BadValue(f"time: unknown unit {go_quote(unit)} in duration {go_quote(text)}")
+        total += parse_scaled_decimal(number, _UNITS[unit])
         at = piece.end()
     if total >= 2**63:
         raise invalid
     return -total if text.startswith("-") else total
 
 
-def non_negative_duration(text: str) -> Duration:
-    """Parse a duration that docker's client refuses if it is negative."""
-    found = duration(text)
-    if found < 0:
+def parse_non_negative_duration(text: str) -> Duration:
+    """Parse a Go duration string, and raise `BadValue` if the duration is negative."""
+    value = parse_duration(text)
+    if value < 0:
         raise BadValue("duration cannot be negative")
-    return found
+    return value
 
 
-def size(text: str) -> int:
-    """Parse an amount of memory, in powers of 1024. One that overflows 64 bits becomes the smallest
-    negative number, as in docker: the swarm refuses that."""
-    found = _SIZE.fullmatch(text)
-    if found is None:
+def parse_size(text: str) -> int:
+    """Parse a memory size with binary units, and return bytes.
+
+    As in Docker, a size that overflows 64 bits becomes the minimum int64, which the swarm refuses.
+    """
+    match = _SIZE.fullmatch(text)
+    if match is None:
         raise BadValue(f"invalid size: '{text}'")
-    bytes_ = scaled(found[1], 1024 ** _BINARY[(found[2] or "").lower()])
+    bytes_ = parse_scaled_decimal(match[1], 1024 ** _BINARY[(match[2] or "").lower()])
     return bytes_ if bytes_ < 2**63 else _INT_MIN
 
 
-def nano_cpus(text: str) -> int:
-    """Parse a number of processors; return billionths."""
+def parse_nano_cpus(text: str) -> int:
+    """Parse a number of CPUs, such as `0.5`, and return it in nano-CPUs."""
     try:
         if not _RATIONAL.fullmatch(text):
             raise ValueError
-        found = Fraction(text) * 10**9
+        nanos = Fraction(text) * 10**9
     except (ValueError, ZeroDivisionError):
         raise BadValue(f"failed to parse {text} as a rational number") from None
-    if found.denominator != 1 or abs(found) >= 2**63:
+    if nanos.denominator != 1 or abs(nanos) >= 2**63:
         raise BadValue("value is too precise")
-    return int(found)
+    return int(nanos)
 
 
 def unsigned(text: str, base: int = 0) -> int:
-    """Parse a number like Go's strconv.ParseUint. With base 0, `0x10`, `010` and `1_000` are
-    numbers, too."""
+    """Parse an integer like Go's strconv.ParseUint. Base 0 also accepts `0x10`, `010`, `1_000`."""
     return _parse_int(text, "Uint", 0, UINT_MAX, base)
 
 
 def _parse_int(text: str, kind: str, minimum: int, maximum: int, base: int = 0) -> int:
-    refused = f"strconv.Parse{kind}: parsing {quoted(text)}"
+    prefix = f"strconv.Parse{kind}: parsing {go_quote(text)}"
     sign, letters = "[-+]?" if minimum < 0 else "", r"\w" if base == 0 else "[0-9]"
     digits = text if base else re.sub(r"^([-+]?)0(?=_?[0-7])", r"\g<1>0o", text)
     try:
-        found = int(
+        number = int(
             digits if re.fullmatch(rf"{sign}[0-9]{letters}*", digits, re.ASCII) else "", base
         )
     except ValueError:
-        raise BadValue(f"{refused}: invalid syntax") from None
-    if not minimum <= found <= maximum:
-        raise BadValue(f"{refused}: value out of range")
-    return found
+        raise BadValue(f"{prefix}: invalid syntax") from None
+    if not minimum <= number <= maximum:
+        raise BadValue(f"{prefix}: value out of range")
+    return number
 
 
-def replicas(text: str, base: int = 0) -> int:
-    """Parse a number of tasks.
+def parse_replicas(text: str, base: int = 0) -> int:
+    """Parse the replica count of a service.
 
     Raises:
-        Unsupported: it is too large for a simulation.
+        Unsupported: The number exceeds `MAX_REPLICAS`.
     """
     count = unsigned(text, base)
     if count > MAX_REPLICAS:
@@ -142,38 +146,40 @@ def replicas(text: str, base: int = 0) -> int:
     return count
 
 
-def integer(text: str) -> int:
+def parse_integer(text: str) -> int:
     """Parse a number like Go's strconv.ParseInt with base 0."""
     return _parse_int(text, "Int", _INT_MIN, -_INT_MIN - 1)
 
 
-def ratio(text: str) -> float:
-    """Parse a number like Go's strconv.ParseFloat; docker keeps 32 bits of it."""
+def parse_ratio(text: str) -> float:
+    """Parse a float like Go's strconv.ParseFloat, rounded to 32-bit precision as in Docker."""
     if not re.fullmatch(
         r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})(e[-+]?\d{1,9})?", text, _ASCII_ANY_CASE
     ):
-        raise BadValue(f"strconv.ParseFloat: parsing {quoted(text)}: invalid syntax")
+        raise BadValue(f"strconv.ParseFloat: parsing {go_quote(text)}: invalid syntax")
     try:
         single = struct.pack("<f", float(text))
     except OverflowError:
-        raise BadValue(f"strconv.ParseFloat: parsing {quoted(text)}: value out of range") from None
+        raise BadValue(
+            f"strconv.ParseFloat: parsing {go_quote(text)}: value out of range"
+        ) from None
     (kept,) = struct.unpack("<f", single)
     shortened = (float(f"{kept:.{digits}g}") for digits in range(1, 10))
-    return next(one for one in shortened if struct.pack("<f", one) == single)
+    return next(candidate for candidate in shortened if struct.pack("<f", candidate) == single)
 
 
 _ASCII_ANY_CASE = re.ASCII | re.IGNORECASE
 
 
-def key_value(text: str) -> Pair:
+def parse_key_value(text: str) -> Pair:
     """Parse `key=value`; without `=` the value is empty."""
     key, _, value = text.partition("=")
     return key, value
 
 
-def label(text: str) -> Pair:
-    """Parse a label `key=value` where docker checks the key."""
-    key, value = key_value(text)
+def parse_label(text: str) -> Pair:
+    """Parse a label `key=value`, and refuse a key that is empty or contains whitespace."""
+    key, value = parse_key_value(text)
     bare = key.lstrip(" \t")
     if not bare:
         raise BadValue(f"invalid label '{text}': empty name")
@@ -182,55 +188,58 @@ def label(text: str) -> Pair:
     return key, value
 
 
-def comma_separated(text: str) -> list[str]:
-    """Split a text at commas that are not in quotes, like Go's encoding/csv: `a,"b=1,2"`."""
+def split_comma_separated(text: str) -> list[str]:
+    """Split a string at commas outside quotes, like Go's encoding/csv: `a,"b=1,2"`."""
     text = text.lstrip("\r\n")
     if not text:
         raise BadValue("EOF")
-    found, at = [], 0
+    fields, at = [], 0
     while True:
         if text.startswith('"', at):
-            field, at = _in_quotes(text, at + 1)
+            field, at = _read_quoted_field(text, at + 1)
         else:
             end = re.compile(r"[^,\n]*").match(text, at)
-            assert end is not None, "an empty field matches"
+            assert end is not None, "expected the CSV field pattern to match any input"
             field = end[0]
             if '"' in field:
-                raise _csv_error(text, at + field.index('"'), 'bare " in non-quoted-field')
+                raise _build_csv_error(text, at + field.index('"'), 'bare " in non-quoted-field')
             at = end.end()
-        found.append(field)
+        fields.append(field)
         if not text.startswith(",", at):
-            return found
+            return fields
         at += 1
 
 
-def _in_quotes(text: str, at: int) -> tuple[str, int]:
-    """Read a field that began with a quote; two quotes in it stand for one."""
+def _read_quoted_field(text: str, offset: int) -> tuple[str, int]:
+    """Read a quoted CSV field, and return its value and its end offset.
+
+    Inside the field, `""` is an escaped quote.
+    """
     field = ""
     while True:
-        end = text.find('"', at)
+        end = text.find('"', offset)
         if end < 0:
-            raise _csv_error(text, len(text), _STRAY_QUOTE)
-        field += text[at:end]
+            raise _build_csv_error(text, len(text), _STRAY_QUOTE)
+        field += text[offset:end]
         if text.startswith('""', end):
-            field, at = field + '"', end + 2
+            field, offset = field + '"', end + 2
         elif text[end + 1 : end + 2] in ("", ",", "\n"):
             return field, end + 1
         else:
-            raise _csv_error(text, end, _STRAY_QUOTE)
+            raise _build_csv_error(text, end, _STRAY_QUOTE)
 
 
 _STRAY_QUOTE = 'extraneous or missing " in quoted-field'
 
 
-def _csv_error(text: str, at: int, reason: str) -> BadValue:
-    column = len(text[:at].encode()) + 1
+def _build_csv_error(text: str, offset: int, reason: str) -> BadValue:
+    column = len(text[:offset].encode()) + 1
     return BadValue(f"parse error on line 1, column {column}: {reason}")
 
 
-def reference(text: str, kind: str) -> Reference:
+def parse_secret_or_config_reference(text: str, kind: str) -> Reference:
     """Parse a reference to a secret or config: `pw`, or `source=pw,target=db,uid=70,mode=0400`."""
-    parts = comma_separated(text)
+    parts = split_comma_separated(text)
     fields = {"source": "", "target": "", "uid": "0", "gid": "0", "mode": "0444"}
     if len(parts) == 1 and "=" not in text:
         return Reference("", parts[0], parts[0])
@@ -242,7 +251,7 @@ def reference(text: str, kind: str) -> Reference:
         if key not in fields:
             raise BadValue(f"invalid field in {kind} request: {key}")
         if key == "mode":
-            _mode(value)
+            _parse_file_mode(value)
         fields[key] = value
     if not fields["source"]:
         raise BadValue("source is required")
@@ -252,45 +261,45 @@ def reference(text: str, kind: str) -> Reference:
         file=fields["target"] or fields["source"],
         uid=fields["uid"],
         gid=fields["gid"],
-        mode=_mode(fields["mode"]),
+        mode=_parse_file_mode(fields["mode"]),
     )
 
 
-def _mode(text: str) -> int:
+def _parse_file_mode(text: str) -> int:
     try:
         return _parse_int(text, "Uint", 0, 2**32 - 1)
     except BadValue as error:
         raise BadValue(f"invalid mode specified: {error}") from None
 
 
-def variable(text: str) -> str:
-    """Check an environment variable `NAME=value`."""
+def validate_env_variable(text: str) -> str:
+    """Return a `NAME=value` string unchanged, or raise `BadValue` if the name is empty."""
     if text.startswith("=") or not text:
         raise BadValue(f"invalid environment variable: {text}")
     return text
 
 
 Lookup: TypeAlias = Callable[[str], str | None]
-"""Returns a variable of the client's environment; None: there is none of this name."""
+"""A function that returns a client environment variable, or None if it is not set."""
 
 
 def fill_from_environment(texts: Iterable[str], variable: Lookup) -> tuple[str, ...]:
-    """Add the value of the client's environment to names without a value, if there is one."""
-    found = []
+    """Expand each bare `NAME` to `NAME=value` if it is set in the client's environment."""
+    entries = []
     for text in texts:
         value = None if "=" in text else variable(text)
-        found.append(text if value is None else f"{text}={value}")
-    return tuple(found)
+        entries.append(text if value is None else f"{text}={value}")
+    return tuple(entries)
 
 
-def variables(content: bytes, variable: Lookup = lambda name: None) -> tuple[str, ...]:
-    """Parse a file of variables, one a line; `#` begins a comment.
+def parse_env_file(content: bytes, variable: Lookup = lambda name: None) -> tuple[str, ...]:
+    """Parse an env file, which has one variable per line; `#` starts a comment.
 
-    A name without a value gets that of the client's environment; if there is none, it is left out.
+    A bare name takes its value from the client's environment, and is omitted if it is unset there.
 
     Source: docker/cli opts/file.go.
     """
-    found = []
+    entries = []
     for number, line in enumerate(content.removeprefix(b"\xef\xbb\xbf").split(b"\n"), 1):
         try:
             text = line.removesuffix(b"\r").decode().lstrip()
@@ -303,63 +312,66 @@ def variables(content: bytes, variable: Lookup = lambda name: None) -> tuple[str
             raise BadValue(f"no variable name on line '{text}'")
         if " " in name or "\t" in name:
             raise BadValue(f"variable '{name}' contains whitespaces")
-        outside = None if equals else variable(name)
+        inherited = None if equals else variable(name)
         if equals:
-            found.append(text)
-        elif outside is not None:
-            found.append(f"{name}={outside}")
-    return tuple(found)
+            entries.append(text)
+        elif inherited is not None:
+            entries.append(f"{name}={inherited}")
+    return tuple(entries)
 
 
 NO_PREFERENCE = 'placement preference must be of the format "<strategy>=<arg>"'
 
 
-def spread(text: str) -> str:
+def parse_spread_preference(text: str) -> str:
     """Parse a placement preference `spread=node.labels.zone`."""
-    strategy, equals, over = text.partition("=")
+    strategy, equals, descriptor = text.partition("=")
     if not equals:
         raise BadValue(NO_PREFERENCE)
     if strategy != "spread":
         raise BadValue(f"unsupported placement preference {strategy} (only spread is supported)")
-    return over
+    return descriptor
 
 
-def generic_resource(text: str) -> str:
-    """Check the form of a reservation of generic resources: `gpu=2`."""
+def validate_generic_resource(text: str) -> str:
+    """Return a reservation such as `gpu=2` unchanged, or raise `BadValue` if it has no `=`."""
     if "=" not in text:
         raise BadValue(f"invalid generic-resource format `{text}` expected `name=value`")
     return text
 
 
-def generic_resources(texts: Iterable[str]) -> tuple[GenericResource, ...]:
-    """Parse all reservations of generic resources.
+def parse_generic_resources(texts: Iterable[str]) -> tuple[GenericResource, ...]:
+    """Parse the values of all `--generic-resource` flags, such as `gpu=2`.
 
     Source: swarmkit api/genericresource/parse.go.
 
     Raises:
-        BadRequest: one isn't a count, or a kind is given twice.
+        BadRequest: A value is not a non-negative integer, or a kind is given twice.
     """
-    found: dict[str, list[str]] = {}
+    values_by_kind: dict[str, list[str]] = {}
     for text in texts:
-        kind, *values = (one.strip() for one in text.split("="))
+        kind, *values = (part.strip() for part in text.split("="))
         if len(values) != 1:
             raise BadRequest(f"{_NO_RESOURCE}: incorrect term {text}, {_MALFORMED}")
-        found.setdefault(kind, []).extend(values)
+        values_by_kind.setdefault(kind, []).extend(values)
     return tuple(
-        GenericResource(kind, _discrete_count(kind, values)) for kind, values in found.items()
+        GenericResource(kind, _parse_discrete_count(kind, values))
+        for kind, values in values_by_kind.items()
     )
 
 
-def _discrete_count(kind: str, values: list[str]) -> int:
-    counts = [int(one) for one in values if re.fullmatch(r"[-+]?\d{1,18}", one, re.ASCII)]
+def _parse_discrete_count(kind: str, values: list[str]) -> int:
+    counts = [int(value) for value in values if re.fullmatch(r"[-+]?\d{1,18}", value, re.ASCII)]
     if not counts:
         raise BadRequest(
             f"invalid generic-resource request `{kind}={values[0]}`, "
             "Named Generic Resources is not supported for service create or update"
         )
     if len(values) > 1:
-        what = f"'{kind}=[{' '.join(values)}]'"
-        raise BadRequest(f"{_NO_RESOURCE}: mixed discrete and named resources in expression {what}")
+        expression = f"'{kind}=[{' '.join(values)}]'"
+        raise BadRequest(
+            f"{_NO_RESOURCE}: mixed discrete and named resources in expression {expression}"
+        )
     if counts[0] < 0:
         raise BadRequest(f"{_NO_RESOURCE}: cannot ask for negative resource {kind}")
     return counts[0]
@@ -369,32 +381,36 @@ _NO_RESOURCE = "invalid generic resource specification: could not parse GenericR
 _MALFORMED = "missing '=' or malformed expression"
 
 
-def ports(text: str, *, with_host: bool = False) -> tuple[Port, ...]:
-    """Parse published ports, short (`8080:80/udp`, `3000-3002:80-82`) or long (`target=80,…`).
-    `with_host`: ignore an address before them, as in stack files, instead of refusing it."""
-    return (_long_port(text),) if LONG_FORM.search(text) else _short_ports(text, with_host)
+def parse_published_ports(text: str, *, with_host: bool = False) -> tuple[Port, ...]:
+    """Parse published ports in short (`8080:80/udp`, `3000-3002:80-82`) or long syntax.
+
+    With `with_host`, a leading host address is ignored, as in stack files, instead of refused.
+    """
+    return (
+        (_parse_long_port(text),) if LONG_FORM.search(text) else _parse_short_ports(text, with_host)
+    )
 
 
 LONG_FORM = re.compile(r"\w=\w", re.ASCII)
-"""Tells `key=value,…` from the short form."""
+"""Matches the long syntax (`key=value,…`) of a flag value."""
 
 
-def _long_port(text: str) -> Port:
+def _parse_long_port(text: str) -> Port:
     protocol, mode, target, published = _PROTOCOLS["tcp"], _MODES["ingress"], 0, 0
-    for part in comma_separated(text):
+    for part in split_comma_separated(text):
         key, equals, value = part.partition("=")
         if not equals:
             raise BadValue(f"invalid field {part}")
         value = value.lower()
         match key.lower():
             case "protocol":
-                protocol = _one_of("protocol", value, _PROTOCOLS)
+                protocol = _parse_choice("protocol", value, _PROTOCOLS)
             case "mode":
-                mode = _one_of("publish mode", value, _MODES)
+                mode = _parse_choice("publish mode", value, _MODES)
             case "target":
-                target = _port_number(value)
+                target = _parse_port_number(value)
             case "published":
-                published = _port_number(value)
+                published = _parse_port_number(value)
             case _:
                 raise BadValue(f"invalid field key {key.lower()}")
     if not target:
@@ -402,31 +418,31 @@ def _long_port(text: str) -> Port:
     return Port(target, published, protocol, mode)
 
 
-def _one_of(what: str, value: str, known: Mapping[str, WordT]) -> WordT:
+def _parse_choice(field: str, value: str, known: Mapping[str, WordT]) -> WordT:
     if value not in known:
-        raise BadValue(f"invalid {what} value {value}")
+        raise BadValue(f"invalid {field} value {value}")
     return known[value]
 
 
-def _port_number(text: str) -> int:
+def _parse_port_number(text: str) -> int:
     if not re.fullmatch(r"\d+", text, re.ASCII):
-        raise BadValue(f"strconv.ParseUint: parsing {quoted(text)}: invalid syntax")
-    number = whole_number(text, 65535)
+        raise BadValue(f"strconv.ParseUint: parsing {go_quote(text)}: invalid syntax")
+    number = parse_unsigned(text, 65535)
     if number is None:
-        raise BadValue(f"strconv.ParseUint: parsing {quoted(text)}: value out of range")
+        raise BadValue(f"strconv.ParseUint: parsing {go_quote(text)}: value out of range")
     return number
 
 
-def _short_ports(text: str, with_host: bool) -> tuple[Port, ...]:
-    """Parse `[host:]container`: ranges of one length, or one port of the container for all."""
+def _parse_short_ports(text: str, with_host: bool) -> tuple[Port, ...]:
+    """Parse `[host:]container`: two ranges of equal length, or a host range and a single port."""
     body, _, protocol = text.partition("/")
     address, _, pair = body.rpartition(":")
     address, _, host = address.rpartition(":")
     if not pair:
         raise BadValue(f"No port specified: {text}<empty>")
-    _check_address(address)
-    target = _port_range("container", pair)
-    published = _port_range("host", host) if host else range(0)
+    _check_ip_address(address)
+    target = _parse_port_range("container", pair)
+    published = _parse_port_range("host", host) if host else range(0)
     if len(published) not in (0, len(target)) and len(target) != 1:
         raise BadValue(f"Invalid ranges specified for container and host Ports: {pair} and {host}")
     known = _PROTOCOLS.get((protocol or "tcp").lower())
@@ -434,15 +450,19 @@ def _short_ports(text: str, with_host: bool) -> tuple[Port, ...]:
         raise BadValue(f"Invalid proto: {protocol}")
     if address and not with_host:
         raise BadValue("hostip is not supported")
-    many = max(len(target), len(published))
+    count = max(len(target), len(published))
     return tuple(
-        Port(target[at % len(target)], published[at] if published else 0, known)
-        for at in range(many)
+        Port(target[index % len(target)], published[index] if published else 0, known)
+        for index in range(count)
     )
 
 
-def _check_address(text: str) -> None:
-    """Check the address before two ports, which docker parses and then refuses."""
+def _check_ip_address(text: str) -> None:
+    """Validate the host IP address of a port mapping.
+
+    Docker validates the address first, even where it goes on to refuse host addresses as
+    unsupported.
+    """
     bare = text[1:-1] if text.startswith("[") and text.endswith("]") else text
     if ":" in bare and bare is text:
         raise BadValue(f"Invalid ip address {text}: address {text}:: too many colons in address")
@@ -453,10 +473,10 @@ def _check_address(text: str) -> None:
         raise BadValue(f"Invalid ip address: {text}") from None
 
 
-def _port_range(side: str, text: str) -> range:
+def _parse_port_range(side: str, text: str) -> range:
     first, _, last = text.partition("-")
     try:
-        low, high = _port_number(first), _port_number(last or first)
+        low, high = _parse_port_number(first), _parse_port_number(last or first)
     except BadValue:
         low, high = 1, 0
     if high < low:
@@ -464,19 +484,21 @@ def _port_range(side: str, text: str) -> range:
     return range(low, high + 1)
 
 
-def mount(text: str) -> Mount:
-    """Parse a mount `type=volume,source=db,target=/data[,readonly]`. An unknown type is accepted:
-    the engine refuses it."""
+def parse_mount(text: str) -> Mount:
+    """Parse a mount, such as `type=volume,source=db,target=/data,readonly`.
+
+    An unknown type is accepted here, because it is the engine that refuses it.
+    """
     kind, source, target, driver, read_only = "volume", "", "", "", False
     options: dict[str, str] = {}
-    mixed: dict[str, None] = {}
-    for part in comma_separated(text):
+    option_types: dict[str, None] = {}
+    for part in split_comma_separated(text):
         key, equals, value = part.partition("=")
         name = key.lower()
         if not equals and name not in _MOUNT_SWITCHES:
             raise BadValue(f"invalid field '{part}' must be a key=value pair")
         if name.partition("-")[0] in _MOUNT_OPTIONS:
-            mixed[name.partition("-")[0]] = None
+            option_types[name.partition("-")[0]] = None
         match name:
             case "type":
                 kind = value.lower()
@@ -491,7 +513,7 @@ def mount(text: str) -> Mount:
                     "true" if not equals or _parse_bool(name, value) else ""
                 )
             case "bind-recursive":
-                options |= _recursion(value)
+                options |= _parse_bind_recursive(value)
             case "bind-propagation":
                 options["bind.propagation"] = value.lower()
             case "volume-subpath":
@@ -499,21 +521,23 @@ def mount(text: str) -> Mount:
             case "volume-driver":
                 driver = value
             case "volume-label" | "volume-opt":
-                own, _, value = value.partition("=")
-                options[f"{'labels' if name == 'volume-label' else 'driver_opts'}.{own}"] = value
+                option_key, _, value = value.partition("=")
+                options[f"{'labels' if name == 'volume-label' else 'driver_opts'}.{option_key}"] = (
+                    value
+                )
             case "tmpfs-size" | "tmpfs-mode":
-                options[name.replace("-", ".")] = _tmpfs_number(name, value)
+                options[name.replace("-", ".")] = _parse_tmpfs_option(name, value)
             case "consistency":
                 pass
             case _:
                 raise BadValue(f"unexpected key '{name}' in '{part}'")
-    for what, value in (("type", kind), ("target", target)):
+    for field, value in (("type", kind), ("target", target)):
         if not value:
-            raise BadValue(f"{what} is required")
-    for one in ("volume", "bind", "tmpfs"):
-        if one in mixed and one != kind:
-            raise BadValue(f"cannot mix '{one}-*' options with mount type '{kind}'")
-    _take_read_only_modes(options, read_only=read_only)
+            raise BadValue(f"{field} is required")
+    for option_type in ("volume", "bind", "tmpfs"):
+        if option_type in option_types and option_type != kind:
+            raise BadValue(f"cannot mix '{option_type}-*' options with mount type '{kind}'")
+    _extract_read_only_options(options, read_only=read_only)
     kept_options = {
         key: value for key, value in options.items() if value or key.startswith(_MAY_BE_EMPTY)
     }
@@ -522,10 +546,10 @@ def mount(text: str) -> Mount:
 
 _MOUNT_SWITCHES = ("readonly", "ro", "volume-nocopy", "bind-nonrecursive")
 _MAY_BE_EMPTY = ("labels.", "driver_opts.")
-"""Options with these names may be empty."""
+"""The prefixes of mount options that are kept even if their value is empty."""
 
 
-def _recursion(text: str) -> dict[str, str]:
+def _parse_bind_recursive(text: str) -> dict[str, str]:
     """Return the options that a value of `bind-recursive` sets."""
     if text not in ("enabled", "disabled", "writable", "readonly"):
         known = '"enabled", "disabled", "writable", or "readonly"'
@@ -534,8 +558,11 @@ def _recursion(text: str) -> dict[str, str]:
     return {} if text == "enabled" else {name: "true"}
 
 
-def _take_read_only_modes(options: dict[str, str], *, read_only: bool) -> None:
-    """Check and remove `bind-recursive=writable` and `=readonly`: the engine doesn't store them."""
+def _extract_read_only_options(options: dict[str, str], *, read_only: bool) -> None:
+    """Validate the mount options `bind-recursive=writable` and `=readonly`, and remove them.
+
+    They are removed from `options` because the Docker Engine does not store them.
+    """
     needs = "option '{}' requires '{}' to be specified in conjunction"
     for name in ("bind-recursive=writable", "bind-recursive=readonly"):
         if not options.pop(name, ""):
@@ -552,11 +579,11 @@ def _parse_bool(name: str, text: str) -> bool:
     return text in TRUE
 
 
-def _tmpfs_number(name: str, text: str) -> str:
+def _parse_tmpfs_option(name: str, text: str) -> str:
     """Parse a size like `10m`, or a mode in octal digits."""
     try:
         if name == "tmpfs-size":
-            return str(size(text))
+            return str(parse_size(text))
         if re.fullmatch(r"[0-7]{1,11}", text) and int(text, 8) < 2**32:
             return str(int(text, 8))
     except BadValue:

@@ -1,1 +1,1 @@
-"""Reads and writes the files of users."""
+"""Safe access to user-supplied files, and YAML parsing with source positions for errors."""

@@ -1,4 +1,4 @@
-"""Problems of a scenario file: code, words, place, excerpt, hint; and the error that holds them.
+"""Errors and warnings about input files, formatted like compiler diagnostics.
 
     scenarios/bad.yaml:4:24: error[E101]: unknown key 'worker'
         3 | stack: ./docker-stack.yml
@@ -7,7 +7,7 @@
 
 All problems of a file are reported at once, in the order of the file.
 
-Not here: what the codes mean (`codes.py`), how places are found (`positions.py`).
+The codes are explained in `scenario/text/codes.py`. Source positions are tracked in `yamltext.py`.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import printable, printable_inline
+from simswarm.swarm.base.printable import escape_for_single_line, printable
 
-ONCE = ("W209", "W211", "W212")
-"""Warnings about something that many services of a stack may have in common."""
-WIDEST, CONTEXT = 160, 40
-"""Characters of a line that are shown, and how many of them before the place in question."""
+DEDUPLICATED_CODES = ("W209", "W211", "W212")
+"""The codes of warnings that are reported only once, even if many services cause them."""
+MAX_EXCERPT_WIDTH, CONTEXT = 160, 40
+"""The maximum width of an excerpt, and the context kept before the column in a longer line."""
 
 
 class Place(NamedTuple):
-    """A piece of text in a file: line and column from 1, length in characters."""
+    """A span of text in a file. Line and column start at 1; the length is in characters."""
 
     file: str
     line: int
@@ -37,22 +37,24 @@ class Place(NamedTuple):
 
 
 class Problem(NamedTuple):
-    """One thing that is wrong, or doubtful, with a scenario."""
+    """An error or a warning about a scenario or stack file."""
 
     code: str
     message: str
     file: str
     line: int
-    """0 for an argument of a Python call; `file` then names the call."""
+    """The line number, starting at 1. It is 0 if the problem is in an argument of a Python call;
+    `file` then names that call.
+    """
     column: int
     hint: str = ""
     length: int = 1
     excerpt: tuple[tuple[int, str], ...] = ()
-    """The line in question, and the one before it: (number, text)."""
+    """The offending line and the line before it, as pairs of line number and text."""
 
     @property
     def is_error(self) -> bool:
-        """True if it keeps the scenario from running; codes of warnings start with W."""
+        """True for an error, which prevents the scenario from running; False for a warning."""
         return not self.code.startswith("W")
 
     @property
@@ -66,7 +68,7 @@ class Problem(NamedTuple):
         return {name: getattr(self, name) for name in names}
 
     def headline(self) -> str:
-        """`file:line:column: error[E101]: message`, as editors read it."""
+        """Return `file:line:column: error[E101]: message`, a format that editors can parse."""
         where = f"{self.file}:{self.line}:{self.column}" if self.line else self.file
         return f"{where}: {self.severity}[{self.code}]: {self.message}"
 
@@ -76,23 +78,32 @@ class Problem(NamedTuple):
             headline = f"{self.headline()}; {self.hint}" if self.hint else self.headline()
             return "\n".join([headline, *(f"    in {text}" for _, text in self.excerpt)])
         lines = [self.headline()]
-        first = max(0, self.column - CONTEXT) if self.column > WIDEST - CONTEXT else 0
-        lines += [f"{number:5d} | {_part(text, first)}" for number, text in self.excerpt]
+        first = max(0, self.column - CONTEXT) if self.column > MAX_EXCERPT_WIDTH - CONTEXT else 0
+        lines += [
+            f"{number:5d} | {_truncate_source_line(text, first)}" for number, text in self.excerpt
+        ]
         if self.excerpt:
-            caret = " " * (self.column - 1 - first) + "^" * min(self.length, WIDEST)
+            caret = " " * (self.column - 1 - first) + "^" * min(self.length, MAX_EXCERPT_WIDTH)
             lines.append(f"      | {caret}" + (f"  {self.hint}" if self.hint else ""))
         elif self.hint:
             lines.append(f"      {self.hint}")
-        return "\n".join(map(printable_inline, lines))
+        return "\n".join(map(escape_for_single_line, lines))
 
 
-def _part(text: str, first: int) -> str:
-    """Return the part of a line that is shown."""
-    return text[first : first + WIDEST] + ("…" if len(text) > first + WIDEST else "")
+def _truncate_source_line(text: str, first: int) -> str:
+    """Return the visible part of a line, starting at the index `first`."""
+    return text[first : first + MAX_EXCERPT_WIDTH] + (
+        "…" if len(text) > first + MAX_EXCERPT_WIDTH else ""
+    )
 
 
 class ScenarioErrors(ScenarioError):
-    """A scenario can't be used. `problems` holds every error, and the warnings beside them."""
+    """Raised when a scenario or stack file is invalid.
+
+    Args:
+        problems: All errors and warnings that were found. They are available as the attribute
+            `problems`, each with its `code`, `message`, `file`, `line`, `column` and `hint`.
+    """
 
     def __init__(self, problems: Iterable[Problem]) -> None:
         self.problems = tuple(problems)
@@ -108,10 +119,10 @@ class InvalidYaml(ScenarioErrors):
 
 
 @contextmanager
-def errors_at(call: str) -> Iterator[None]:
-    """Attribute errors in settings to a Python call instead of the option `--set`.
+def attribute_errors_to_call(call: str) -> Iterator[None]:
+    """Make errors in settings name the Python call that passed the settings, instead of `--set`.
 
-    Errors in files keep their positions. Of nested blocks, the outermost names the call.
+    Errors in files keep their positions. If blocks are nested, the outermost name is used.
 
     Raises:
         ScenarioErrors: the block raised it.
@@ -127,26 +138,27 @@ def errors_at(call: str) -> Iterator[None]:
         raise ScenarioErrors(map(attribute, errors.problems)) from None
 
 
-def sorted_problems(problems: Iterable[Problem]) -> list[Problem]:
-    """Problems by file and place, each once."""
-    return sorted(dict.fromkeys(problems), key=lambda one: (one.file, one.line, one.column))
+def sort_problems(problems: Iterable[Problem]) -> list[Problem]:
+    """Return the problems without duplicates, sorted by file and position."""
+    return sorted(
+        dict.fromkeys(problems), key=lambda problem: (problem.file, problem.line, problem.column)
+    )
 
 
-def without_repeated_warnings(problems: Sequence[Problem]) -> list[Problem]:
-    """Merge equal warnings about a key, image or variable of a file; each stands at its first
-    place."""
-    places = Counter((problem.file, problem.code, problem.message) for problem in problems)
-    found: list[Problem] = []
+def merge_repeated_warnings(problems: Sequence[Problem]) -> list[Problem]:
+    """Merge repeated warnings into their first occurrence, and append the number of occurrences."""
+    counts = Counter((problem.file, problem.code, problem.message) for problem in problems)
+    merged: list[Problem] = []
     for problem in problems:
-        count = places.pop((problem.file, problem.code, problem.message), 0)
-        if problem.code not in ONCE or count == 1:
-            found.append(problem)
+        count = counts.pop((problem.file, problem.code, problem.message), 0)
+        if problem.code not in DEDUPLICATED_CODES or count == 1:
+            merged.append(problem)
         elif count:
-            found.append(problem._replace(message=f"{problem.message} ({count} times)"))
-    return found
+            merged.append(problem._replace(message=f"{problem.message} ({count} times)"))
+    return merged
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Return a hint with the most similar known word, or an empty string."""
+    """Return a "did you mean …?" hint for a misspelled name, or "" if no known name is similar."""
     matches = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
     return f"did you mean '{matches[0]}'?" if matches else ""

@@ -1,14 +1,14 @@
 """Parse the syntax of a scenario file: PyYAML's parser, which follows YAML 1.1, adapted to 1.2.
 
-    [a?b, ::1]      in brackets, a text without quotes may contain `?` and start with `:`
+    [a?b, ::1]      in brackets, a plain scalar may contain `?` and start with `:`
     [a,<tab>b]      in brackets, a tab separates like a space
     &web.1          an anchor may have any name, and may be defined again
 
 This is the parser written in Python, never libyaml, so a scenario means the same in every
 installation of PyYAML.
 
-Source: YAML 1.2.2 (5.4, 6.9.2, 7.3.3, 7.4.2). Not here: the meaning of scalars (`yamltext.py`), and
-the syntax of stack files (`docker/compose/syntax.py`).
+Source: YAML 1.2.2 (5.4, 6.9.2, 7.3.3, 7.4.2). Scalars are interpreted in `yamltext.py`. Stack files
+are parsed in `docker/compose/syntax.py`.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from yaml.composer import ComposerError
 from yaml.scanner import ScannerError
 
 TAG = "tag:yaml.org,2002:"
-"""The start of YAML's own tags."""
+"""The prefix of the standard YAML tags."""
 UNTAGGED = f"{TAG}plain"
 """The tag of a scalar that was written without one."""
-DEEPEST = 60
-"""The most levels of nesting."""
+MAX_DEPTH = 60
+"""The maximum nesting depth."""
 
 _BLANKS = "\0 \t\r\n\x85\u2028\u2029"
 _FLOW_WORD = re.compile(rf".*?(?=[{_BLANKS},\[\]{{}}]|:[{_BLANKS}])")
@@ -33,15 +33,15 @@ _ANCHOR_NAME = re.compile(rf"[^{_BLANKS},\[\]{{}}]*")
 _KEY_ENDS = (yaml.ScalarToken, yaml.FlowSequenceEndToken, yaml.FlowMappingEndToken)
 
 
-class TooDeep(ComposerError):
-    """A text has more than `DEEPEST` levels."""
+class NestingTooDeepError(ComposerError):
+    """Raised when a document is nested more than `MAX_DEPTH` levels deep."""
 
 
-def only_document(text: str) -> yaml.Node | None:
-    """Return the root of the text's one document; None if there is none.
+def parse_single_document(text: str) -> yaml.Node | None:
+    """Parse a single YAML document, and return its root node, or None if the text is empty.
 
     Raises:
-        yaml.MarkedYAMLError: a syntax error, a second document, or `TooDeep`.
+        yaml.MarkedYAMLError: a syntax error, a second document, or `NestingTooDeepError`.
         yaml.reader.ReaderError: a character that YAML doesn't allow.
     """
     loader = _Loader(text)
@@ -62,10 +62,10 @@ class _Loader(yaml.BaseLoader):
         self._depth = 0
 
     def compose_node(self, parent: Any, index: Any) -> Any:
-        """Limit the depth, and let an anchor replace an earlier one of its name."""
+        """Compose a YAML node, enforcing the nesting limit and allowing anchors to be redefined."""
         event = self.peek_event()
-        if self._depth > DEEPEST:
-            raise TooDeep(None, None, "nested too deeply", event.start_mark)
+        if self._depth > MAX_DEPTH:
+            raise NestingTooDeepError(None, None, "nested too deeply", event.start_mark)
         if not isinstance(event, yaml.AliasEvent):
             self.anchors.pop(event.anchor, None)
         self._depth += 1
@@ -74,14 +74,14 @@ class _Loader(yaml.BaseLoader):
         return node
 
     def parse_block_mapping_key(self) -> Any:
-        """Allow an empty key."""
+        """Parse a key of a block mapping, allowing an empty key as YAML 1.2 does."""
         if not self.check_token(yaml.ValueToken):
             return super().parse_block_mapping_key()
         self.state = self.parse_block_mapping_value
         return self.process_empty_scalar(self.peek_token().start_mark)
 
     def parse_flow_mapping_key(self, first: bool = False) -> Any:
-        """Allow an empty key in braces."""
+        """Parse a key of a flow mapping (`{…}`), allowing an empty key as YAML 1.2 does."""
         if not first and self.check_token(yaml.FlowEntryToken):
             self.get_token()
             first = True
@@ -91,7 +91,7 @@ class _Loader(yaml.BaseLoader):
         return self.process_empty_scalar(self.peek_token().end_mark)
 
     def forward(self, length: int = 1) -> None:
-        """Move on, and count lines as editors do: U+0085, U+2028 and U+2029 start none."""
+        """Advance, and count lines as editors do: U+0085, U+2028 and U+2029 are not line breaks."""
         for char in self.prefix(length):
             self.pointer += 1
             if char == "\n" or (char == "\r" and self.peek() != "\n"):
@@ -101,7 +101,7 @@ class _Loader(yaml.BaseLoader):
         self.index += length
 
     def scan_to_next_token(self) -> None:
-        """Skip spaces and comments, and in brackets also tabs."""
+        """Skip spaces and comments; inside flow collections (`[…]`, `{…}`), skip tabs as well."""
         super().scan_to_next_token()
         while self.flow_level > 0 and self.peek() == "\t":
             self.forward()
@@ -113,17 +113,17 @@ class _Loader(yaml.BaseLoader):
         return self.peek(1) in _BLANKS or (self.flow_level > 0 and follows_key)
 
     def check_plain(self) -> bool:
-        """Return True if a text without quotes starts here."""
+        """Return True if a plain (unquoted) scalar starts here."""
         return bool(self.peek() == ":" or super().check_plain())
 
     def scan_plain(self) -> Any:
-        """Read a text without quotes. In brackets, `?` and a `:` before no space are part of it."""
+        """Scan a plain scalar. In flow style, it may contain `?`, and `:` before a non-space."""
         if self.flow_level <= 0:
             return super().scan_plain()
         start = end = self.get_mark()
         parts: list[str] = []
         spaces: list[str] = []
-        while self.peek() != "#" and (word := self._take(_FLOW_WORD)):
+        while self.peek() != "#" and (word := self._consume_match(_FLOW_WORD)):
             parts += [*spaces, word]
             end = self.get_mark()
             spaces = self.scan_plain_spaces(self.indent + 1, start)
@@ -135,13 +135,13 @@ class _Loader(yaml.BaseLoader):
         """Read `&name` or `*name`; the name ends at a space, a comma or a bracket."""
         start = self.get_mark()
         self.forward()
-        if not (name := self._take(_ANCHOR_NAME)):
+        if not (name := self._consume_match(_ANCHOR_NAME)):
             problem = f"expected the name of an anchor, but found {self.peek()!r}"
             raise ScannerError(None, None, problem, self.get_mark())
         return token(name, start, self.get_mark())
 
-    def _take(self, pattern: re.Pattern[str]) -> str:
-        found = pattern.match(self.buffer, self.pointer)
-        text = found[0] if found else ""
+    def _consume_match(self, pattern: re.Pattern[str]) -> str:
+        match = pattern.match(self.buffer, self.pointer)
+        text = match[0] if match else ""
         self.forward(len(text))
         return text

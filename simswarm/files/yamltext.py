@@ -1,15 +1,16 @@
-"""YAML with positions: text to plain data, and from a path in the data back to its place.
+"""Parses YAML into plain data, and maps paths in the data back to source positions.
 
-YAML 1.2: `yes` and `no` are texts, `12` a number, `20.10` a number that remembers how it was
-written. Anchors, aliases and `<<` work; tags of one's own don't. Keys are texts.
+The rules are those of YAML 1.2: `yes` and `no` are strings, `12` is an integer, and `20.10` is a
+float that keeps its original spelling. Anchors, aliases and `<<` are supported; custom tags are
+not. Keys are strings.
 
 Invariants:
-    I1. Any text gives a document or problems with places, never another exception.
-    I2. What aliases and merged keys stand for is bounded (`MOST_VALUES`): no small file fills the
-        memory.
+    I1. Any input yields either a document or problems with positions, never another exception.
+    I2. The expansion of aliases and merge keys is bounded (`MAX_VALUES`), so a small file can't
+        exhaust memory.
 
-Source: YAML 1.2.2, core schema (10.3.2). Not here: the syntax (`yamlsyntax.py`), and what the keys
-mean (`scenario/model/`).
+Source: YAML 1.2.2, core schema (10.3.2). The syntax is parsed in `yamlsyntax.py`, and the keys of
+scenarios are defined in `scenario/model/`.
 """
 
 from __future__ import annotations
@@ -22,21 +23,24 @@ from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode
 from yaml.reader import ReaderError
 
 from simswarm.files.problems import Place, Problem, ScenarioErrors
-from simswarm.files.yamlsyntax import DEEPEST, TAG, TooDeep, only_document
+from simswarm.files.yamlsyntax import MAX_DEPTH, TAG, NestingTooDeepError, parse_single_document
 
 Path: TypeAlias = tuple[str | int, ...]
 
-MOST_CHARACTERS = 2_000_000
-MOST_VALUES = 200_000
-MOST_SIGNS = 120_000
-"""Reading them takes about 12 s; a rich stack of 500 services has 35,000."""
-_SIGNS = (":", ",", "- ")
+MAX_CHARACTERS = 2_000_000
+MAX_VALUES = 200_000
+MAX_SEPARATORS = 120_000
+"""The limit on separators, which approximates the number of keys and list items.
+
+Parsing this many takes about 12 s. A detailed stack of 500 services has 35,000.
+"""
+_SEPARATORS = (":", ",", "- ")
 _STRING_TAG = f"{TAG}str"
 _MERGE = "<<"
 _INTEGER = re.compile(r"[-+]?[0-9]{1,400}|0o[0-7]{1,60}|0x[0-9a-fA-F]{1,60}")
-_HALVES = re.compile("[\ud800-\udfff]")
+_SURROGATES = re.compile("[\ud800-\udfff]")
 _REAL = re.compile(
-    r"(?![-+]?[0-9]+$)"  # whole numbers beyond the longest are texts
+    r"(?![-+]?[0-9]+$)"  # integers too long for _INTEGER are strings
     r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]{1,4})?"
 )
 _WORDS: dict[str, bool | None] = {
@@ -46,10 +50,10 @@ _WORDS: dict[str, bool | None] = {
     **dict.fromkeys(("true", "True", "TRUE"), True),
     **dict.fromkeys(("false", "False", "FALSE"), False),
 }
-_QUOTE_HINT = "a text that starts with >, *, &, !, %, @ or ` needs quotes"
+_QUOTE_HINT = "a string that starts with >, *, &, !, %, @ or ` needs quotes"
 
 
-class _Setting:
+class _CommandLineOverride:
     """A setting from `--set`, treated as a file of one line."""
 
     def __init__(self, file: str, text: str, start: int) -> None:
@@ -57,29 +61,29 @@ class _Setting:
         self.place = Place(file, 1, start + 1, max(1, len(text) - start))
 
 
-class Real(float):
-    """A number with a fraction that remembers how it was written."""
+class FloatWithText(float):
+    """A float that keeps its original spelling in `text`, such as `20.10`."""
 
     def __init__(self, text: str) -> None:
         self.text = text
 
 
-class Padded(int):
-    """A whole number with leading zeros that remembers them: file modes are written so."""
+class ZeroPaddedInt(int):
+    """An integer that keeps its leading zeros in `text`, for file modes such as `0440`."""
 
     def __init__(self, text: str) -> None:
         self.text = text
 
 
 class Document:
-    """A YAML file: its data, and the place of everything in it."""
+    """A parsed YAML file: its data, and the source position of every key and value."""
 
     def __init__(
         self, text: str, file: str, builder: Callable[[Document], Builder] | None = None
     ) -> None:
-        """`builder`: how scalars and mappings are read, if not as in scenarios."""
+        """Parse `text`. `builder` replaces the default rules for reading scalars and mappings."""
         self.file = file
-        self._settings: list[tuple[Path, _Setting]] = []
+        self._settings: list[tuple[Path, _CommandLineOverride]] = []
         self._lines = text.split("\n")
         _check_size(text, self)
         self._root = self._parse(text)
@@ -89,7 +93,7 @@ class Document:
             raise ScenarioErrors(reader.problems)
 
     def _parse(self, text: str) -> Node | None:
-        return _compose(text, self)
+        return _parse_root_node(text, self)
 
     def problem(
         self,
@@ -100,38 +104,48 @@ class Document:
         *,
         key: bool = False,
     ) -> Problem:
-        """Return a problem with its excerpt; `where` is a place, or the path of a value or key."""
+        """Build a `Problem` that includes an excerpt of the offending source lines.
+
+        `where` is either a source position or a path into the data. A path refers to the value, or
+        to its key if `key` is True.
+        """
         place = where if isinstance(where, Place) else self.place(where, key=key)
-        # what is too large isn't explained by the line before, which may be as long
+        # For size errors (E005), omit the previous line: it doesn't help, and may be huge too.
         first = place.line if code == "E005" else max(place.line - 1, 1)
         lines = next(
-            (one.lines for _, one in self._settings if one.file == place.file), self._lines
+            (setting.lines for _, setting in self._settings if setting.file == place.file),
+            self._lines,
         )
         excerpt = tuple(
-            (number, _printable(lines[number - 1]))
+            (number, _replace_unprintable_characters(lines[number - 1]))
             for number in range(first, min(place.line, len(lines)) + 1)
         )
-        # the line before helps only where it says something
+        # Omit the previous line if it is blank.
         if len(excerpt) > 1 and not excerpt[0][1].strip():
             excerpt = excerpt[1:]
         return Problem(code, message, *place[:3], hint, place.length, excerpt)
 
     def place(self, path: Path, *, key: bool = False) -> Place:
-        """Return the place of the value at a path, or of its key. Parts that aren't there are
-        skipped, so that the nearest value around is found."""
-        if (setting := self._setting(path)) is not None:
+        """Return the position of the value at a path, or of its key.
+
+        Missing path components are skipped, so the result is then the nearest enclosing value.
+        """
+        if (setting := self._find_override(path)) is not None:
             return setting.place
-        node, key_node = self._walk(path)
+        node, key_node = self._find_value_and_key_nodes(path)
         if key and key_node is not None:
-            return self._of(key_node)
-        return self._of(node, key_node)
+            return self._locate_node(key_node)
+        return self._locate_node(node, key_node)
 
     def within(self, path: Path, offset: int, length: int) -> Place:
-        """Return the place of a part of the text at a path; of the whole text if it isn't known."""
-        if (setting := self._setting(path)) is not None:
+        """Return the source position of a substring of the scalar at `path`.
+
+        Fall back to the position of the entire value if the substring cannot be located.
+        """
+        if (setting := self._find_override(path)) is not None:
             return setting.place
-        node, key_node = self._walk(path)
-        whole = self._of(node, key_node)
+        node, key_node = self._find_value_and_key_nodes(path)
+        whole = self._locate_node(node, key_node)
         if not isinstance(node, ScalarNode):
             return whole
         quote = 1 if node.style in ("'", '"') else 0
@@ -142,27 +156,32 @@ class Document:
         return Place(self.file, whole.line, column + offset + 1, max(1, length))
 
     def override(self, path: Path, setting: str, start: int, flag: str = "--set") -> None:
-        """Say that the value at a path comes from a flag, not from the file: from `setting`,
-        where it begins at `start`."""
-        name = f"{flag}#{len(self._settings) + 1}"
-        self._settings.insert(0, (path, _Setting(name, setting, start)))
+        """Record that the value at a path comes from a command-line flag instead of the file.
 
-    def _setting(self, path: Path) -> _Setting | None:
+        `setting` is the flag's argument, in which the value begins at the index `start`.
+        """
+        name = f"{flag}#{len(self._settings) + 1}"
+        self._settings.insert(0, (path, _CommandLineOverride(name, setting, start)))
+
+    def _find_override(self, path: Path) -> _CommandLineOverride | None:
         for start, setting in self._settings:
             if path[: len(start)] == start:
                 return setting
         return None
 
     def is_flow(self, path: Path) -> bool:
-        """Return True if the mapping at a path is written in braces."""
-        node, _ = self._walk(path)
+        """Return True if the mapping at `path` is written in YAML flow style (`{…}`)."""
+        node, _ = self._find_value_and_key_nodes(path)
         return isinstance(node, MappingNode) and bool(node.flow_style)
 
-    def _walk(self, path: Path) -> tuple[Node | None, Node | None]:
+    def _find_value_and_key_nodes(self, path: Path) -> tuple[Node | None, Node | None]:
         node, key_node = self._root, None
         for part in path:
             if isinstance(node, MappingNode):
-                found = next((pair for pair in _pairs(node) if pair[0].value == str(part)), None)
+                found = next(
+                    (pair for pair in _list_key_value_pairs(node) if pair[0].value == str(part)),
+                    None,
+                )
                 if found is not None:
                     key_node, node = found
             elif (
@@ -171,7 +190,7 @@ class Document:
                 key_node, node = None, node.value[part]
         return node, key_node
 
-    def _of(self, node: Node | None, key_node: Node | None = None) -> Place:
+    def _locate_node(self, node: Node | None, key_node: Node | None = None) -> Place:
         if isinstance(node, ScalarNode) and node.value == "" and key_node is not None:
             node = key_node  # nothing to point at: point at its key
         if node is None:
@@ -182,41 +201,43 @@ class Document:
         return Place(self.file, start.line + 1, start.column + 1, max(1, length))
 
 
-def _printable(line: str) -> str:
+def _replace_unprintable_characters(line: str) -> str:
     return "".join(char if char.isprintable() else " " for char in line[:4000])
 
 
-def is_merge(key: Node) -> bool:
-    """Return True for the key `<<`."""
+def is_merge_key(key: Node) -> bool:
+    """Return True if the node is the YAML merge key, `<<`."""
     return isinstance(key, ScalarNode) and key.value == _MERGE and not key.style
 
 
-def _pairs(node: MappingNode) -> Iterator[tuple[Node, Node]]:
-    """Keys and values of a mapping, its own before those it merges."""
-    return (pair for source in _sources(node, 0) for pair in _own(source))
+def _list_key_value_pairs(node: MappingNode) -> Iterator[tuple[Node, Node]]:
+    """Return the key-value pairs of a mapping: first its own, then the merged ones."""
+    return (
+        pair for source in _walk_merged_mappings(node, 0) for pair in _list_unmerged_pairs(source)
+    )
 
 
-def _own(node: MappingNode) -> Iterator[tuple[Node, Node]]:
-    return (pair for pair in node.value if not is_merge(pair[0]))
+def _list_unmerged_pairs(node: MappingNode) -> Iterator[tuple[Node, Node]]:
+    return (pair for pair in node.value if not is_merge_key(pair[0]))
 
 
-def _sources(node: MappingNode, depth: int) -> Iterator[MappingNode]:
-    """Yield a mapping, then those that it merges, one at a time: there may be very many."""
+def _walk_merged_mappings(node: MappingNode, depth: int) -> Iterator[MappingNode]:
+    """Yield a mapping node, and then recursively every mapping that it includes with `<<`."""
     yield node
     for key, value in node.value:
-        if is_merge(key) and depth <= DEEPEST:
-            for source in merged(value):
+        if is_merge_key(key) and depth <= MAX_DEPTH:
+            for source in get_merged_mappings(value):
                 if isinstance(source, MappingNode):
-                    yield from _sources(source, depth + 1)
+                    yield from _walk_merged_mappings(source, depth + 1)
 
 
-def merged(value: Node) -> list[Node]:
-    """Return the mappings that a `<<` merges."""
+def get_merged_mappings(value: Node) -> list[Node]:
+    """Return the mapping nodes that the value of a YAML merge key (`<<`) refers to."""
     return value.value if isinstance(value, SequenceNode) else [value]
 
 
 class Builder:
-    """Makes plain data of nodes."""
+    """Converts YAML nodes into plain Python data."""
 
     def __init__(self, document: Document) -> None:
         self._document = document
@@ -225,10 +246,12 @@ class Builder:
         self.problems: list[Problem] = []
 
     def value(self, node: Node, depth: int) -> Any:
-        """Return the data of a node."""
+        """Convert a YAML node to a Python value, recursively."""
         self.count(node, 1)
-        if depth > DEEPEST or any(node is one for one in self._open):
-            raise self._fatal(node, "nested too deeply, or an alias of itself")
+        if depth > MAX_DEPTH or any(node is ancestor for ancestor in self._open):
+            raise self._make_fatal_error(
+                node, "the value is nested too deeply, or contains an alias of itself"
+            )
         if isinstance(node, ScalarNode):
             return self.scalar(node)
         self._check_tag(node)
@@ -241,67 +264,75 @@ class Builder:
         return result
 
     def mapping(self, node: MappingNode, depth: int) -> dict[Any, Any]:
-        """Return the data of a mapping; its own keys come before merged ones."""
-        self._refuse_doubles(node)
+        """Convert a mapping node to a dictionary; explicit keys override merged keys."""
+        self._report_duplicate_keys(node)
         result: dict[str, Any] = {}
-        for source in _sources(node, 0):
+        for source in _walk_merged_mappings(node, 0):
             self.check_merges(source)
             if source is not node:
                 self.count(node, 1 + len(source.value))
-            for key, value in _own(source):
+            for key, value in _list_unmerged_pairs(source):
                 if not isinstance(key, ScalarNode):
-                    self._report(key, "E001", "a key must be a text", _QUOTE_HINT)
+                    self._report(key, "E001", "a key must be a string", _QUOTE_HINT)
                     continue
-                self._mend_text(key)
+                self._join_surrogates(key)
                 if key.value not in result:
                     result[key.value] = self.value(value, depth + 1)
         return result
 
     def count(self, node: Node, values: int) -> None:
-        """Count values against the limit."""
+        """Add to the number of values built so far, and fail if the total exceeds `MAX_VALUES`."""
         self._values += values
-        if self._values > MOST_VALUES:
-            raise self._fatal(node, f"more than {MOST_VALUES:,} values, aliases and merges counted")
+        if self._values > MAX_VALUES:
+            raise self._make_fatal_error(
+                node, f"more than {MAX_VALUES:,} values after expanding aliases and merges"
+            )
 
     def check_merges(self, node: MappingNode) -> None:
-        """Refuse merges of anything but mappings."""
+        """Check that each YAML merge key (`<<`) refers only to other mappings."""
         for key, value in node.value:
-            if is_merge(key) and not all(isinstance(one, MappingNode) for one in merged(value)):
-                raise self._fatal(value, "'<<' merges a mapping, or a list of mappings", "E001")
-            if is_merge(key) and any(one is node for one in merged(value)):
-                raise self._fatal(value, "a mapping that merges itself")
+            if is_merge_key(key) and not all(
+                isinstance(source, MappingNode) for source in get_merged_mappings(value)
+            ):
+                raise self._make_fatal_error(
+                    value, "the value of '<<' must be a mapping or a list of mappings", "E001"
+                )
+            if is_merge_key(key) and any(source is node for source in get_merged_mappings(value)):
+                raise self._make_fatal_error(value, "a mapping can't merge itself")
 
-    def _refuse_doubles(self, node: MappingNode) -> None:
+    def _report_duplicate_keys(self, node: MappingNode) -> None:
         seen: dict[str, Node] = {}
         for key, _ in node.value:
-            if not isinstance(key, ScalarNode) or is_merge(key):
+            if not isinstance(key, ScalarNode) or is_merge_key(key):
                 continue
             if key.value in seen:
                 line = seen[key.value].start_mark.line + 1
-                self._report(key, "E003", f"'{key.value}' is here twice", f"first in line {line}")
+                self._report(
+                    key, "E003", f"duplicate key '{key.value}'", f"first defined on line {line}"
+                )
             seen[key.value] = key
 
     def scalar(self, node: ScalarNode) -> Any:
-        """Return the data of a text, number or word."""
-        self._mend_text(node)
+        """Return the value of a scalar node: a string, number, boolean or None."""
+        self._join_surrogates(node)
         text: str = node.value
         self._characters += len(text)
-        if self._characters > 2 * MOST_CHARACTERS:
-            message = f"more than {2 * MOST_CHARACTERS:,} characters, aliases counted"
-            raise self._fatal(node, message)
+        if self._characters > 2 * MAX_CHARACTERS:
+            message = f"more than {2 * MAX_CHARACTERS:,} characters after expanding aliases"
+            raise self._make_fatal_error(node, message)
         self._check_tag(node)
         if node.style or node.tag == _STRING_TAG:
             return text
-        return plain_scalar(text)
+        return parse_plain_scalar(text)
 
-    def _mend_text(self, node: ScalarNode) -> None:
-        """Two escapes that are halves of one character become it; a half alone is refused."""
-        if _HALVES.search(node.value) is None:
+    def _join_surrogates(self, node: ScalarNode) -> None:
+        """Combine escaped surrogate pairs into characters, and report unpaired surrogates."""
+        if _SURROGATES.search(node.value) is None:
             return
         try:
             node.value = node.value.encode("utf-16", "surrogatepass").decode("utf-16")
         except UnicodeDecodeError:
-            self._report(node, "E001", "a surrogate alone is no character", "write the character")
+            self._report(node, "E001", "unpaired surrogate escape", "write the character itself")
 
     def _check_tag(self, node: Node) -> None:
         tag = str(node.tag or "")
@@ -309,46 +340,46 @@ class Builder:
             self._report(node, "E001", f"unknown tag '{tag}'", _QUOTE_HINT)
 
     def _report(self, node: Node, code: str, message: str, hint: str = "") -> None:
-        place = self._document._of(node)
+        place = self._document._locate_node(node)
         self.problems.append(self._document.problem(code, message, place, hint))
 
-    def _fatal(self, node: Node, message: str, code: str = "E005") -> ScenarioErrors:
+    def _make_fatal_error(self, node: Node, message: str, code: str = "E005") -> ScenarioErrors:
         self._report(node, code, message)
         return ScenarioErrors(self.problems)
 
 
-def plain_scalar(text: str) -> Any:
+def parse_plain_scalar(text: str) -> Any:
     """Return the value of a scalar without quotes."""
     if text in _WORDS:
         return _WORDS[text]
     if _INTEGER.fullmatch(text):
         if text[:2] in ("0o", "0x"):
             return int(text, 0)
-        return Padded(text) if text[0] == "0" and len(text) > 1 else int(text)
-    return Real(text) if _REAL.fullmatch(text) else text
+        return ZeroPaddedInt(text) if text[0] == "0" and len(text) > 1 else int(text)
+    return FloatWithText(text) if _REAL.fullmatch(text) else text
 
 
 def is_too_large(text: str) -> bool:
-    """Return True if a text would be refused for its size."""
-    return len(text) > MOST_CHARACTERS or sum(map(text.count, _SIGNS)) > MOST_SIGNS
+    """Return True if a YAML text exceeds the parser's size limits."""
+    return len(text) > MAX_CHARACTERS or sum(map(text.count, _SEPARATORS)) > MAX_SEPARATORS
 
 
 def _check_size(text: str, document: Document) -> None:
-    if len(text) > MOST_CHARACTERS:
-        message, hint = f"more than {MOST_CHARACTERS:,} characters", ""
-    elif sum(map(text.count, _SIGNS)) > MOST_SIGNS:
-        message = "more keys and list items than any scenario has"
-        hint = "'every:' repeats an event, 'replicas:' a task"
+    if len(text) > MAX_CHARACTERS:
+        message, hint = f"more than {MAX_CHARACTERS:,} characters", ""
+    elif sum(map(text.count, _SEPARATORS)) > MAX_SEPARATORS:
+        message = "too many keys and list items"
+        hint = "shorten the file: use 'every:' to repeat an event, or 'replicas:' for tasks"
     else:
         return
     raise ScenarioErrors([document.problem("E005", message, Place(document.file, 1, 1), hint)])
 
 
-def _compose(text: str, document: Document) -> Node | None:
+def _parse_root_node(text: str, document: Document) -> Node | None:
     try:
-        return only_document(text)
+        return parse_single_document(text)
     except MarkedYAMLError as error:
-        raise ScenarioErrors([_syntax_problem(error, document)]) from None
+        raise ScenarioErrors([_convert_syntax_error(error, document)]) from None
     except ReaderError as error:
         before = text[: error.position]
         place = Place(document.file, before.count("\n") + 1, len(before) - before.rfind("\n"))
@@ -356,23 +387,23 @@ def _compose(text: str, document: Document) -> Node | None:
         raise ScenarioErrors([document.problem("E001", message, place)]) from None
 
 
-def _syntax_problem(error: MarkedYAMLError, document: Document) -> Problem:
+def _convert_syntax_error(error: MarkedYAMLError, document: Document) -> Problem:
     mark = error.problem_mark
     place = Place(document.file, mark.line + 1, mark.column + 1)
     message = " ".join(error.problem.split())
     message = message.replace("but found another document", "expected a single document")
-    code = "E005" if isinstance(error, TooDeep) else "E001"
-    return document.problem(code, message, place, syntax_hint(message))
+    code = "E005" if isinstance(error, NestingTooDeepError) else "E001"
+    return document.problem(code, message, place, suggest_syntax_fix(message))
 
 
-def syntax_hint(message: str) -> str:
-    """Return the usual remedy for an error of a YAML parser; empty if there is none."""
+def suggest_syntax_fix(message: str) -> str:
+    """Return a hint for a YAML parser's error message, or an empty string if there is none."""
     if "\\t" in message or "tab character" in message:
         return "indent with spaces, not with tabs"
     if any(words in message for words in ("cannot start any token", "alias", "anchor", "tag")):
         return _QUOTE_HINT
     if "mapping values are not allowed" in message:
-        return "look at the indentation; a text with ': ' in it needs quotes"
+        return "check the indentation; a string that contains ': ' needs quotes"
     if message.startswith(("expected <block end>", "did not find expected")):
-        return "look at the indentation, and for a bracket or quote that isn't closed"
+        return "check the indentation, and look for an unclosed bracket or quote"
     return ""

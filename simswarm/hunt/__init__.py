@@ -1,6 +1,8 @@
-"""The hunter: random faults until an invariant is violated, then the smallest run that shows it.
+"""Fuzzing with fault injection: finds invariant violations and shrinks them to minimal scenarios.
 
-`raft` hunts in managers alone, `swarm` in a scenario's whole swarm. Both use `target` and `search`
-(many seeds) and `shrinker`. `planfile`, `planevents` and `result` treat a hunt as a scenario file.
-`mutants` holds planted bugs, and `determinism` is `--verify`.
+A "hunt" runs a system under randomly generated faults. The `raft` package tests a Raft group of
+managers in isolation, and `swarm` tests the complete swarm of a scenario. Both use `target` (the
+system under test), `search` (runs many seeds) and `shrinker`. `planfile`, `planevents` and `result`
+let a Raft hunt be stored and run as a scenario file. `mutants` contains planted bugs for mutation
+testing, and `determinism` implements `--verify`.
 """

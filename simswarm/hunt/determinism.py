@@ -4,7 +4,7 @@
     Run ──digest, checkpoints──> compare <── digest, checkpoints ── Run   (other PYTHONHASHSEED)
                                     └─ different: repeat both, compare step by step
 
-Not here: the digest and its checkpoints (`sim/digest.py`).
+The execution digest and its checkpoints are computed in `sim/digest.py`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from simswarm.hunt.planting import bug_of
+from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.interpreter import python_command
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
@@ -29,94 +29,102 @@ from simswarm.worlds.sim.digest import (
     INTERVAL,
     Checkpoint,
     StepRecord,
-    differing_interval,
+    find_divergence_interval,
     first_difference,
 )
 
 
 class Difference(Value, frozen=True):
-    """The first step in which two runs differ; `step` 0 where only the trace differs."""
+    """The first step at which two runs differ; `step` is 0 if only their traces differ."""
 
     step: int
     mine: str
     other: str
 
 
-def check_again(run: Run, lock: str) -> Difference | None:
-    """Run a locked scenario in a second process and compare.
+def verify_determinism(run: Run, lock: str) -> Difference | None:
+    """Rerun a scenario in a second process and compare the two runs.
 
     Args:
-        run: The run in this process.
-        lock: Its locked scenario.
+        run: The run that this process performed.
+        lock: The locked (self-contained) scenario text of that run.
 
     Returns:
-        None if both are the same.
+        The first difference, or None if the runs are identical.
     """
-    other = ask_new_process({"lock": lock})
+    other = run_in_subprocess({"lock": lock})
     if other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]:
         return None
     if other["digest"] == run.digest:
-        text = "the trace differs although the execution is the same"
+        text = "the two runs have the same execution digest, but different traces"
         return Difference(0, text, text)
-    return _first_different_step(
+    return _find_first_different_step(
         run, lock, [(number, bytes.fromhex(text)) for number, text in other["checkpoints"]]
     )
 
 
-def _first_different_step(run: Run, lock: str, checkpoints: Sequence[Checkpoint]) -> Difference:
+def _find_first_different_step(
+    run: Run, lock: str, checkpoints: Sequence[Checkpoint]
+) -> Difference:
     """Repeat both runs, recording the steps after their last equal checkpoint."""
-    window = differing_interval(run.checkpoints, checkpoints)
+    window = find_divergence_interval(run.checkpoints, checkpoints)
     if window is None:
         last = min(len(run.checkpoints), len(checkpoints)) * INTERVAL
         window = (last + 1, last + 10 * INTERVAL)
     request = {"lock": lock, "window": window}
     mine, other = (
         msgspec.convert(run(request)["records"], list[StepRecord])
-        for run in (answer, ask_new_process)
+        for run in (handle_request, run_in_subprocess)
     )
     number = first_difference(mine, other)
     if number is None:
         text = "the difference disappeared when both runs were repeated"
         return Difference(window[0], text, text)
-    return Difference(number, _describe_step(mine, number), _describe_step(other, number))
+    return Difference(
+        number, _describe_recorded_step(mine, number), _describe_recorded_step(other, number)
+    )
 
 
-def _describe_step(records: Sequence[StepRecord], number: int) -> str:
+def _describe_recorded_step(records: Sequence[StepRecord], number: int) -> str:
     for record in records:
         if record.number == number:
-            return f"t={record.t} {record.node} {record.given} -> {'; '.join(record.effects)}"
-    return "(the run is over)"
+            return f"t={record.t} {record.node} {record.input} -> {'; '.join(record.effects)}"
+    return "(the run has ended)"
 
 
-def ask_new_process(request: Json, hash_seed: int | None = None) -> Json:
-    """Get the `answer` to a request from a second process, by default with another PYTHONHASHSEED.
+def run_in_subprocess(request: Json, hash_seed: int | None = None) -> Json:
+    """Call `handle_request` in a subprocess, by default with a different PYTHONHASHSEED.
 
     Raises:
-        SimswarmError: the second process failed.
+        SimswarmError: The subprocess failed.
     """
     if hash_seed is None:
         hash_seed = 1 if os.environ.get("PYTHONHASHSEED") != "1" else 2
-    done = subprocess.run(
+    process = subprocess.run(
         python_command("-m", "simswarm.hunt.determinism"),
         input=json.dumps(request).encode(),
         env={**os.environ, "PYTHONHASHSEED": str(hash_seed)},
         capture_output=True,
         check=False,
     )
-    if done.returncode != 0:
-        text = done.stderr.decode(errors="replace").strip()
-        raise SimswarmError(f"the second process failed: {text.splitlines()[-1] if text else ''}")
-    answer: Json = json.loads(done.stdout)
-    return answer
+    if process.returncode != 0:
+        text = process.stderr.decode(errors="replace").strip()
+        raise SimswarmError(f"the rerun subprocess failed: {text.splitlines()[-1] if text else ''}")
+    response: Json = json.loads(process.stdout)
+    return response
 
 
-def answer(request: Json) -> Json:
-    """Run a locked scenario and return its digest, checkpoints and the steps in `window`."""
+def handle_request(request: Json) -> Json:
+    """Run the self-contained scenario in `request["lock"]`, and return data for comparing runs.
+
+    The response has the run's digests and checkpoints, and the steps in the range
+    `request["window"]`.
+    """
     window = tuple(request["window"]) if request.get("window") else None
     scenario = load_locked(request["lock"])
     run: Run
     if scenario.hunt is None:
-        with bug_of(scenario):
+        with plant_scenario_bug(scenario):
             runner = ScenarioRunner(
                 scenario, record_steps=window, planted=scenario.x_mutant, shares_objects=False
             )
@@ -135,4 +143,4 @@ def answer(request: Json) -> Json:
 
 
 if __name__ == "__main__":
-    json.dump(answer(json.load(sys.stdin)), sys.stdout)
+    json.dump(handle_request(json.load(sys.stdin)), sys.stdout)

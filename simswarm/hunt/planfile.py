@@ -1,4 +1,4 @@
-"""Hunts of managers alone as scenario files that a person can read, change and run again.
+"""Reads and writes the test cases of the Raft-only fuzzer as editable scenario files.
 
     simswarm: 1
     name: r06-swarm-78
@@ -18,9 +18,9 @@ recovery phase and the planted bug. Defaults are left out.
 Invariants:
     I1. `read(write(finding))` gives the same run as `finding`.
     I2. Whatever the input, `read` returns a `Finding` or raises `ScenarioErrors`.
-    I3. Every problem has its place in the file.
+    I3. Every error is reported with its position in the file.
 
-Not here: the meaning of the fields (`plan.py`), events one by one (`planevents.py`).
+The fields are documented in `plan.py`. Individual events are converted in `planevents.py`.
 """
 
 from __future__ import annotations
@@ -34,26 +34,26 @@ from typing import Annotated, Any
 import msgspec
 from pydantic import ValidationError, create_model
 
-from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean, sorted_problems
+from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Path
 from simswarm.hunt.mutants import MUTANTS
 from simswarm.hunt.planevents import (
-    ENDS,
+    ENDING_ACTIONS,
     Timeline,
-    Unplayable,
-    event_of,
-    faults_of,
-    fields_of,
+    UnsupportedEvent,
+    event_to_faults,
+    fault_to_event,
+    format_milliseconds,
+    format_non_default_fields,
+    get_field_unit_name,
     milliseconds,
-    span,
-    unit_of,
 )
 from simswarm.hunt.raft.plan import Fault, Plan
-from simswarm.scenario.grammar.durations import signed_duration
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
+from simswarm.scenario.grammar.durations import parse_signed_duration
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe_value, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import as_file, flow
+from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import Network
 from simswarm.scenario.text.translate import Translator
@@ -63,23 +63,23 @@ from simswarm.swarm.base.values import Value, replace
 
 HUNT = "x-hunt"
 NETWORKS = ("perfect", "lan")
-"""Networks that the public format has, too, with the same meaning."""
+"""The network profiles that ordinary scenarios also support, with the same meaning."""
 IN_CLUSTER = ("members", "tick", "election_ticks", "pre_vote", "check_quorum")
-"""Fields of a plan that `cluster` holds."""
+"""The fields of a plan that are stored under the `cluster` key."""
 SETTABLE = ("managers", "workers", "network", "raft")
 RAFT = ("tick", "election_tick", "pre_vote", "check_quorum")
 SWARM_ONLY = ("stack", "images", "traffic", "nemesis", "expect", "sweep", "until")
-"""Parts of a scenario that managers alone have no use for."""
+"""The scenario keys that a managers-only hunt doesn't support."""
 
 
 class Finding(Value, frozen=True):
-    """A plan and its result."""
+    """A saved test case of the Raft fuzzer: its fault plan, mutant and violated invariant."""
 
     plan: Plan
     violated: str = ""
-    """The violated invariant; empty: none, or it is not known."""
+    """The name of the violated invariant; empty if there is none or it is unknown."""
     mutant: str = ""
-    """The planted bug; empty: none."""
+    """The id of the planted bug; empty if there is none."""
     name: str = "hunt"
     title: str = ""
 
@@ -88,32 +88,32 @@ class Finding(Value, frozen=True):
 
 
 def write(finding: Finding) -> str:
-    """Return the file's text."""
+    """Serialize a finding as the text of a scenario file."""
     plan = finding.plan
     data: dict[str, Any] = {"simswarm": 1, "name": finding.name}
     if finding.title:
         data["title"] = finding.title
-    data |= {"seed": plan.seed, "cluster": _cluster(plan)}
+    data |= {"seed": plan.seed, "cluster": _build_cluster_section(plan)}
     hunt = {name: value for name in ("violated", "mutant") if (value := getattr(finding, name))}
     if plan.faults:
-        data["events"] = [event_of(fault, plan.names) for fault in plan.faults]
-    return as_file(data | {HUNT: hunt | _hunt_settings(plan)})
+        data["events"] = [fault_to_event(fault, plan.names) for fault in plan.faults]
+    return format_scenario_data(data | {HUNT: hunt | _build_hunt_section(plan)})
 
 
-def in_words(fault: Fault, plan: Plan) -> str:
-    """Return one fault as it stands in the file."""
-    return flow(event_of(fault, plan.names))
+def format_fault(fault: Fault, plan: Plan) -> str:
+    """Format a fault as a one-line YAML event."""
+    return format_flow_style(fault_to_event(fault, plan.names))
 
 
-def _hunt_settings(plan: Plan) -> dict[str, Any]:
-    """Return what `x-hunt` says about a plan besides its faults."""
+def _build_hunt_section(plan: Plan) -> dict[str, Any]:
+    """Return the plan's settings that are stored under `x-hunt`."""
     known = ("seed", "faults", *IN_CLUSTER, *(["network"] if plan.network in NETWORKS else []))
-    fields = fields_of(replace(plan, faults=()), full=("network",))
+    fields = format_non_default_fields(replace(plan, faults=()), full=("network",))
     return {name: value for name, value in fields.items() if name not in known}
 
 
-def _cluster(plan: Plan) -> dict[str, Any]:
-    raft: dict[str, Any] = {"tick": span(plan.tick)}
+def _build_cluster_section(plan: Plan) -> dict[str, Any]:
+    raft: dict[str, Any] = {"tick": format_milliseconds(plan.tick)}
     raft["election_tick"] = plan.election_ticks
     if plan.pre_vote:
         raft["pre_vote"] = True
@@ -128,33 +128,33 @@ def _cluster(plan: Plan) -> dict[str, Any]:
 
 
 def read(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> Finding:
-    """Read a hunt's file.
+    """Load a scenario file of the Raft-only fuzzer, and return its test case as a `Finding`.
 
     Args:
-        source: Its path, or its text.
-        settings: Values to put in place of the file's, by path.
+        source: The path or the text of the file.
+        settings: Overrides for values in the file, by dotted path.
 
     Raises:
-        ScenarioErrors: it can't be played; with every error there is.
+        ScenarioErrors: The file is invalid; the exception lists all errors.
     """
-    return finding_of(load_scenario(source, settings))
+    return scenario_to_finding(load_scenario(source, settings))
 
 
-def finding_of(scenario: Scenario) -> Finding:
-    """Convert a hunt's scenario to its plan.
+def scenario_to_finding(scenario: Scenario) -> Finding:
+    """Convert the scenario of a managers-only hunt to a `Finding`.
 
     Raises:
-        ScenarioErrors: it can't be played; with every error there is.
+        ScenarioErrors: The scenario is invalid; the exception lists all errors.
     """
-    reader = _Reader(scenario)
-    finding = reader.finding()
+    reader = _FindingReader(scenario)
+    finding = reader.build_finding()
     if finding is None:
-        raise ScenarioErrors(sorted_problems(reader.problems))
+        raise ScenarioErrors(sort_problems(reader.problems))
     return finding
 
 
 def check(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> list[Problem]:
-    """Return every error in a hunt's file."""
+    """Validate a scenario file of the Raft-only fuzzer, and return all errors."""
     try:
         read(source, settings)
     except ScenarioErrors as errors:
@@ -162,24 +162,24 @@ def check(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> 
     return []
 
 
-def _milliseconds(value: object) -> int:
-    whole, rest = divmod(signed_duration(value), MILLISECOND)
+def _parse_milliseconds(value: object) -> int:
+    count, rest = divmod(parse_signed_duration(value), MILLISECOND)
     if rest:
-        raise invalid("E105", "a hunt counts in whole milliseconds")
-    return whole
+        raise invalid("E105", "in a hunt, durations must be multiples of 1ms")
+    return count
 
 
-def _percent(value: object) -> int:
+def _parse_percentage(value: object) -> int:
     text = str(value).strip()
     number = text.removesuffix("%").strip()
     if not text.endswith("%") or not number.removeprefix("-").isdecimal():
-        raise invalid("E111", "a percentage is a whole number with a %, such as 5%")
+        raise invalid("E111", "expected an integer percentage, such as 5%")
     return int(number)
 
 
 _UNITS: dict[str, Any] = {
-    "Milliseconds": Annotated[int, CustomSyntax(_milliseconds, None, {})],
-    "Percent": Annotated[int, CustomSyntax(_percent, None, {})],
+    "Milliseconds": Annotated[int, CustomSyntax(_parse_milliseconds, None, {})],
+    "Percent": Annotated[int, CustomSyntax(_parse_percentage, None, {})],
 }
 _TYPES: dict[Any, Any] = {
     int: Integer,
@@ -190,18 +190,18 @@ _TYPES: dict[Any, Any] = {
 
 
 @cache
-def _settings_model() -> type[FrozenModel]:
-    """Return the model of the fields of a plan that `x-hunt` holds."""
+def _build_settings_model() -> type[FrozenModel]:
+    """Build the pydantic model that validates the plan's fields under `x-hunt`."""
     fields: dict[str, Any] = {}
     for field in msgspec.structs.fields(Plan):
         if field.name not in ("faults", "seed", *IN_CLUSTER):
-            unit = _UNITS.get(unit_of(Plan, field.name))
+            unit = _UNITS.get(get_field_unit_name(Plan, field.name))
             fields[field.name] = (unit or _TYPES.get(field.type, field.type), field.default)
     return create_model("Plan", __base__=FrozenModel, **fields)
 
 
-class _Reader:
-    """One file being read."""
+class _FindingReader:
+    """Converts one scenario to a `Finding`, and collects the errors."""
 
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
@@ -209,62 +209,72 @@ class _Reader:
         self._hunt = scenario.hunt or {}
         self.problems: list[Problem] = []
 
-    def finding(self) -> Finding | None:
-        """Return the plan with everything else in the file; None if there is an error."""
+    def build_finding(self) -> Finding | None:
+        """Convert the scenario to a `Finding`.
+
+        If the scenario is invalid, add the errors to `problems` and return None.
+        """
         scenario = self._scenario
-        self._only_managers()
+        self._check_managers_only()
         settings = dict(self._hunt)
-        violated, mutant = (self._text(settings, name) for name in ("violated", "mutant"))
+        violated, mutant = (self._pop_string(settings, name) for name in ("violated", "mutant"))
         if mutant and mutant.upper() not in MUTANTS:
             hint = did_you_mean(mutant.upper(), MUTANTS) or "simswarm hunt --mutant list"
-            self._report("E104", f"there is no planted bug '{mutant}'", (HUNT, "mutant"), hint)
-        plan = self._settings(settings)
+            self._report_error(
+                "E104", f"there is no planted bug '{mutant}'", (HUNT, "mutant"), hint
+            )
+        plan = self._read_settings(settings)
         if plan is None:
             return None
-        faults = self._events(plan)
+        faults = self._read_events(plan)
         if self.problems:
             return None
-        whole = replace(plan, faults=tuple(sorted(faults, key=attrgetter("at"))))
-        return Finding(whole, violated, mutant.upper(), scenario.name, scenario.title)
+        complete_plan = replace(plan, faults=tuple(sorted(faults, key=attrgetter("at"))))
+        return Finding(complete_plan, violated, mutant.upper(), scenario.name, scenario.title)
 
-    def _report(
+    def _report_error(
         self, code: str, message: str, path: Path, hint: str = "", *, key: bool = False
     ) -> None:
         self.problems.append(self._document.problem(code, message, path, hint, key=key))
 
-    # ── what every scenario has ──────────────────────────────────────────────────────────────
+    # ── common scenario keys ─────────────────────────────────────────────────────────────────
 
-    def _only_managers(self) -> None:
+    def _check_managers_only(self) -> None:
         scenario, cluster = self._scenario, self._scenario.cluster
-        hint = f"without '{HUNT}' it is a scenario of a whole swarm"
+        hint = f"remove '{HUNT}' to simulate a complete swarm"
         for key in SWARM_ONLY:
             if getattr(scenario, key) not in (None, (), {}):
-                message = f"a hunt of managers alone has no '{key}'"
-                self._report("E110", message, (key,), hint, key=True)
+                message = f"a managers-only hunt doesn't support '{key}'"
+                self._report_error("E110", message, (key,), hint, key=True)
         if scenario.x_mutant is not None:
-            message, hint = "a hunt names its planted bug under x-hunt", "x-hunt: {mutant: R07}"
-            self._report("E110", message, ("x-mutant",), hint, key=True)
+            message, hint = (
+                "a hunt doesn't support x-mutant; set x-hunt.mutant",
+                "x-hunt: {mutant: R07}",
+            )
+            self._report_error("E110", message, ("x-mutant",), hint, key=True)
         if cluster.workers:
             path: Path = ("cluster", "workers")
-            self._report("E105", "a hunt is of managers alone", path, "workers: 0")
+            self._report_error(
+                "E105", "a managers-only hunt can't have workers", path, "workers: 0"
+            )
         for part, known, keys in ((cluster, SETTABLE, ()), (cluster.raft, RAFT, ("raft",))):
             for name, default in type(part)():
                 if name not in known and getattr(part, name) != default:
                     message = f"a hunt doesn't support '{name}'"
-                    self._report(
-                        "E110", message, ("cluster", *keys, name), _choices(known), key=True
+                    self._report_error(
+                        "E110", message, ("cluster", *keys, name), _format_choices(known), key=True
                     )
         network = cluster.network
         if network.profile not in NETWORKS or network != Network(profile=network.profile):
-            hint = f"{_choices(NETWORKS)}; links can be made worse by events"
-            self._report(
+            hint = f"{_format_choices(NETWORKS)}; use `link` events to degrade the network"
+            self._report_error(
                 "E104", "a hunt doesn't support this network", ("cluster", "network"), hint
             )
 
-    def _settings(self, settings: dict[str, Any]) -> Plan | None:
+    def _read_settings(self, settings: dict[str, Any]) -> Plan | None:
         scenario = self._scenario
         raft = scenario.cluster.raft
-        tick = self._tick(raft.tick)
+        tick = self._read_tick_interval(raft.tick)
         profile = scenario.cluster.network.profile
         shared: dict[str, Any] = {
             "seed": scenario.seed,
@@ -277,77 +287,83 @@ class _Reader:
         }
         for name in [name for name in ("seed", *IN_CLUSTER) if name in settings]:
             del settings[name]
-            hint = "it stands above, under cluster or seed"
-            self._report("E101", f"unknown key '{name}'", (HUNT, name), hint, key=True)
-        plan = Plan(**shared | self._fields(settings))
+            hint = f"set '{name}' with the top-level key 'cluster' or 'seed'"
+            self._report_error("E101", f"unknown key '{name}'", (HUNT, name), hint, key=True)
+        plan = Plan(**shared | self._read_plan_fields(settings))
         try:
             plan.validate()
         except InvalidSpec as error:
             message = error.message.removeprefix("hunt: ")
             field = message.split(" ")[0]
             path: Path = (HUNT, field) if field in self._hunt else (HUNT,)
-            self._report("E105", message, path)
+            self._report_error("E105", message, path)
             return None
         return plan
 
-    def _tick(self, tick: int) -> int:
+    def _read_tick_interval(self, tick: int) -> int:
         try:
             return milliseconds(tick, "tick")
-        except Unplayable as refusal:
-            self._report("E105", refusal.message, ("cluster", "raft", "tick"), refusal.hint)
+        except UnsupportedEvent as refusal:
+            self._report_error("E105", refusal.message, ("cluster", "raft", "tick"), refusal.hint)
             return 1
 
-    def _text(self, settings: dict[str, Any], name: str) -> str:
+    def _pop_string(self, settings: dict[str, Any], name: str) -> str:
         value = settings.pop(name, "") or ""
         if not isinstance(value, str):
-            message = f"expected a text, found {describe(value)}"
-            self._report("E103", message, (HUNT, name))
+            message = f"expected a string, found {describe_value(value)}"
+            self._report_error("E103", message, (HUNT, name))
             return ""
         return value
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
-    def _events(self, plan: Plan) -> list[Fault]:
+    def _read_events(self, plan: Plan) -> list[Fault]:
         timed: list[tuple[int, int, Event]] = []
         for index, event in enumerate(self._scenario.events):
             try:
-                timed.append((milliseconds(self._time_of(event, ()), "at"), index, event))
-            except Unplayable as refusal:
-                self._refuse(event, ("events", index), refusal)
+                timed.append((milliseconds(self._resolve_time(event, ()), "at"), index, event))
+            except UnsupportedEvent as refusal:
+                self._report_unsupported_event(event, ("events", index), refusal)
         timeline = Timeline(plan.names)
         for at, index, event in sorted(timed, key=itemgetter(0, 1)):
             path: Path = ("events", index)
             try:
-                if type(event.action) in ENDS:
+                if type(event.action) in ENDING_ACTIONS:
                     timeline.end(event, at)
                     continue
-                for fault in faults_of(event, plan, at):
-                    if self._is_valid(plan, fault, path):
+                for fault in event_to_faults(event, plan, at):
+                    if self._validate_fault(plan, fault, path):
                         timeline.begin(event, fault)
-            except Unplayable as refusal:
-                self._refuse(event, path, refusal)
+            except UnsupportedEvent as refusal:
+                self._report_unsupported_event(event, path, refusal)
         return timeline.faults
 
-    def _refuse(self, event: Event, path: Path, refusal: Unplayable) -> None:
+    def _report_unsupported_event(
+        self, event: Event, path: Path, refusal: UnsupportedEvent
+    ) -> None:
         inner = (event.verb,) if refusal.key not in ("at", "for") else ()
         where: Path = (*path, *inner, *((refusal.key,) if refusal.key else ()))
-        self._report("E110", refusal.message, where, refusal.hint, key=not refusal.key)
+        self._report_error("E110", refusal.message, where, refusal.hint, key=not refusal.key)
 
-    def _time_of(self, event: Event, known: tuple[str, ...]) -> int:
-        """Return the time of an event; a plan has no other triggers."""
+    def _resolve_time(self, event: Event, event_times: tuple[str, ...]) -> int:
+        """Return an event's absolute time; only `at` and `after` triggers are supported."""
         if event.at is not None:
             return event.at
-        if event.after is not None and event.after.id not in known:
+        if event.after is not None and event.after.id not in event_times:
             before = self._scenario.event(event.after.id)
             if before is not None:
-                return self._time_of(before, (*known, event.after.id)) + event.after.delay
+                return (
+                    self._resolve_time(before, (*event_times, event.after.id)) + event.after.delay
+                )
         hint = "at: 500ms, or after: ID + 500ms"
-        raise Unplayable("in a hunt every event has its exact time", hint)
+        raise UnsupportedEvent("in a hunt, every event needs a fixed time", hint)
 
-    def _fields(self, settings: dict[str, Any]) -> dict[str, Any]:
-        """Return the fields of a plan that `x-hunt` sets; none if there are errors, which are
-        reported."""
-        model = _settings_model()
+    def _read_plan_fields(self, settings: dict[str, Any]) -> dict[str, Any]:
+        """Validate the settings in the `x-hunt` section, and return them as `Plan` fields.
+
+        If a setting is invalid, report the error and return an empty dictionary.
+        """
+        model = _build_settings_model()
         try:
             return model.model_validate(settings).model_dump(exclude_unset=True)
         except ValidationError as error:
@@ -355,14 +371,14 @@ class _Reader:
             self.problems += translator.problems(error)
             return {}
 
-    def _is_valid(self, plan: Plan, fault: Fault, path: Path) -> bool:
+    def _validate_fault(self, plan: Plan, fault: Fault, path: Path) -> bool:
         try:
             replace(plan, faults=(fault,)).validate()
         except InvalidSpec as error:
-            self._report("E105", error.message.removeprefix("hunt: "), path)
+            self._report_error("E105", error.message.removeprefix("hunt: "), path)
             return False
         return True
 
 
-def _choices(names: tuple[str, ...]) -> str:
-    return f"there are {', '.join(names)}"
+def _format_choices(names: tuple[str, ...]) -> str:
+    return f"supported: {', '.join(names)}"

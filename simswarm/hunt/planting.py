@@ -1,4 +1,4 @@
-"""Plants the bug that a scenario names, and imports the planted bugs only if it names one."""
+"""Applies the mutant (deliberate bug) that a scenario selects, importing the mutants lazily."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager, nullcontext
 from simswarm.scenario.model import Scenario
 
 
-def bug_of(scenario: Scenario) -> AbstractContextManager[None]:
-    """Return a context in which the scenario's `x-mutant` is planted, if it has one."""
+def plant_scenario_bug(scenario: Scenario) -> AbstractContextManager[None]:
+    """Return a context manager that applies the scenario's `x-mutant`, if it has one."""
     if scenario.x_mutant is None:
         return nullcontext()
     from simswarm.hunt.mutants import planted

@@ -1,4 +1,4 @@
-"""The commands that clients send to replicated registers, in hunts and in the lab.
+"""The read, write, append and compare-and-set commands of the replicated test key-value store.
 
 Graded submissions can read this module, so it must not import any part of Raft.
 """
@@ -15,24 +15,28 @@ from simswarm.swarm.base.values import Value
 
 
 class Command(Value, frozen=True):
-    """A client's command; also the data of its entry in the log."""
+    """A client's command to the key-value store; it is also the payload of the log entry."""
 
     client: int
+    """The id of the client."""
     number: int
-    """Counts this client's commands from 1; a repeated one keeps its number."""
+    """The client's sequence number, starting at 1; a retry reuses the number."""
     op: str
+    """The operation: `read`, `write`, `append` or `cas` (compare-and-set)."""
     key: str
+    """The name of the register, such as `k1`."""
     input: str = ""
+    """The value to write or append, or the new value of a compare-and-set."""
     expected: str | None = None
     """The value that a compare-and-set expects."""
     session: int = 0
-    """The id that `open` returned; 0 stands for the client's number."""
+    """The session id that `open` returned; 0 means that the client id is used instead."""
     stamp: int = 0
-    """The leader's wall clock in milliseconds when it got the command; sessions expire by it."""
+    """The leader's wall clock on receipt, in milliseconds; used for session expiry."""
 
 
 Output: TypeAlias = str | bool | None
-"""Result of a command: the value read, or whether a cas found what it expected."""
+"""The result of a command: the value read, or whether a compare-and-set succeeded."""
 
 
 _commands = msgspec.msgpack.Decoder(Command)
@@ -40,8 +44,9 @@ _commands = msgspec.msgpack.Decoder(Command)
 
 @lru_cache(maxsize=512)
 def decode_command(data: bytes) -> Command:
-    """Decode the data of a log entry. The result is cached, because all members apply the same
-    entries.
+    """Decode a log entry's payload into a `Command`.
+
+    The result is cached, because all members apply the same entries.
 
     Raises:
         StorageCorrupt: the data is not a command.
@@ -53,7 +58,7 @@ def decode_command(data: bytes) -> Command:
 
 
 def execute(values: dict[str, str], command: Command) -> Output:
-    """Read or change the register that a command names."""
+    """Execute a command on the key-value dictionary `values`, and return its output."""
     value = values.get(command.key)
     match command.op:
         case "read":

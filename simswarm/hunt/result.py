@@ -1,6 +1,6 @@
-"""Gives a hunt's run the same result and bundle as every other run.
+"""Converts the outcome of a Raft-only fuzzing run to the result format of ordinary scenario runs.
 
-    held -> pass    violated -> fail    not recoverable, unknown -> undecided
+    passed -> pass    violated -> fail    not recoverable, unknown -> undecided
 
 The key `hunt` of the result has the hunt's own verdict, the violated invariant, the planted bug and
 the counters.
@@ -8,7 +8,7 @@ the counters.
 Invariants:
     I1. The bundle's locked scenario is the hunt's file: replaying it gives the same digest.
 
-Not here: playing (`run.py`), files (`planfile.py`), printing (`cli/`).
+Plans are run in `run.py`, files are handled in `planfile.py`, and output is printed in `cli/`.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from dataclasses import replace
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.planfile import Finding, finding_of, write
+from simswarm.hunt.planfile import Finding, scenario_to_finding, write
 from simswarm.hunt.raft.run import (
-    HELD,
     NOT_RECOVERABLE,
+    PASSED,
     UNKNOWN,
     VIOLATED,
     Outcome,
@@ -31,7 +31,13 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.report.viewer import Recording
 from simswarm.runner.expectations.checker import Verdict
-from simswarm.runner.results.result import CARD, ENGINE, Json, invariant_json, leader_changes_json
+from simswarm.runner.results.result import (
+    CARD,
+    MODEL_VERSION,
+    Json,
+    serialize_invariant,
+    serialize_leader_changes,
+)
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
@@ -39,27 +45,27 @@ from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
 
 VERDICTS: dict[str, Verdict] = {
-    HELD: "pass",
+    PASSED: "pass",
     VIOLATED: "fail",
     NOT_RECOVERABLE: "undecided",
     UNKNOWN: "undecided",
 }
-WHY_UNDECIDED = {
-    NOT_RECOVERABLE: "not recoverable: no majority has its disks any more; no violation was found",
-    UNKNOWN: "unknown: the search for an order of the clients' operations reached its limit",
+UNDECIDED_REASONS = {
+    NOT_RECOVERABLE: "not recoverable: too few disks remain for a quorum; no violation was found",
+    UNKNOWN: "unknown: the linearizability check reached its search limit",
 }
 
 
 class HuntRun(Run):
-    """The result of one hunt, with its trace."""
+    """The result and trace of one Raft-only fuzzing run."""
 
     def __init__(
         self, scenario: Scenario, finding: Finding, outcome: Outcome, wall_seconds: float
     ) -> None:
         self.finding = finding
         self.outcome = outcome
-        invariants = _invariants(outcome)
-        result = _result(finding, outcome, invariants, wall_seconds)
+        invariants = _build_invariants(outcome)
+        result = _build_result(finding, outcome, invariants, wall_seconds)
         super().__init__(
             scenario,
             finding.plan.seed,
@@ -71,37 +77,39 @@ class HuntRun(Run):
         )
 
     def recording(self) -> Recording:
-        """Play the hunt again to record every message, and return the data for its page."""
+        """Rerun the hunt with every message traced, and return the data for the HTML viewer."""
         with planted(self.finding.mutant):
             again = play(self.finding.plan, keep_trace=True, digest=False, level="full")
         return replace(super().recording(), records=again.records)
 
     def lock(self) -> str:
-        """Return the file that repeats the run."""
+        """Return the text of a scenario file that reproduces the run."""
         return write(self.finding)
 
     @property
     def why_undecided(self) -> str:
         """The reason why the verdict is undecided; empty if it is decided."""
-        return WHY_UNDECIDED.get(self.outcome.verdict, "")
+        return UNDECIDED_REASONS.get(self.outcome.verdict, "")
 
 
 def perform(
     scenario: Scenario, seed: int | None = None, record_steps: tuple[int, int] | None = None
 ) -> HuntRun:
-    """Play a hunt with everything recorded. Its planted bug acts on the whole process meanwhile.
+    """Run a scenario of the Raft-only fuzzer, and return the result with its trace.
+
+    The hunt's planted bug, if any, affects the entire process during the run.
 
     Args:
-        scenario: A scenario with `hunt`.
-        seed: Instead of the scenario's own.
-        record_steps: The first and last step to describe, for finding a difference.
+        scenario: A scenario with an `x-hunt` section.
+        seed: Overrides the scenario's seed.
+        record_steps: The first and last step to record in detail, for comparing two runs.
 
     Raises:
-        ScenarioErrors: it can't be played; with every error there is.
+        ScenarioErrors: The scenario is invalid; the exception lists all errors.
     """
     if seed is not None:
         scenario = scenario.model_copy(update={"seed": seed})
-    finding = finding_of(scenario)
+    finding = scenario_to_finding(scenario)
     began = time.perf_counter()
     with planted(finding.mutant):
         outcome = play(finding.plan, keep_trace=True, record_steps=record_steps)
@@ -111,36 +119,36 @@ def perform(
 # ── the result ───────────────────────────────────────────────────────────────────────────────
 
 
-def _result(
+def _build_result(
     finding: Finding, outcome: Outcome, invariants: Sequence[Invariant], elapsed: float
 ) -> Json:
     truth = GroundTruth()
     for record in outcome.records:
         truth.on_record(record)
-    changes = leader_changes_json(truth)
+    changes = serialize_leader_changes(truth)
     leader = changes[-1]["leader"] if changes else None
     names = dict.fromkeys((*finding.plan.names, *(record.node for record in outcome.records)))
-    nodes = _nodes(names, truth, leader)
+    nodes = _describe_nodes(names, truth, leader)
     return {
         "simswarm": __version__,
-        "engine": ENGINE,
+        "model_version": MODEL_VERSION,
         "scenario": finding.name,
         "seed": finding.plan.seed,
         "digest": outcome.digest,
         "trace_digest": trace_digest(outcome.records),
-        "warnings": _warnings(finding, outcome),
+        "warnings": _build_warnings(finding, outcome),
         "model": {
             "card": CARD,
             "engine": DEFAULT_ENGINE,
-            "not_modelled": ["everything but Raft, its log and its disk: managers alone"],
-            "guessed_inputs": [],
+            "not_modelled": ["everything except the managers' Raft, its log and its disk"],
+            "assumptions": [],
         },
         "verdict": VERDICTS[outcome.verdict],
         "simulated_seconds": outcome.at / 1e9,
         "events": outcome.steps,
         "marks": {},
         "expectations": [],
-        "invariants": [invariant_json(invariant) for invariant in invariants],
+        "invariants": [serialize_invariant(invariant) for invariant in invariants],
         "nodes": nodes,
         "services": {},
         "raft": {
@@ -166,31 +174,33 @@ def _result(
     }
 
 
-def _warnings(finding: Finding, outcome: Outcome) -> list[str]:
+def _build_warnings(finding: Finding, outcome: Outcome) -> list[str]:
     if finding.violated in ("", outcome.invariant):
         return []
     found = outcome.invariant or "nothing"
-    return [f"the file says that '{finding.violated}' is violated; this time it is {found}"]
+    return [f"the file records a violation of '{finding.violated}', but this run violated {found}"]
 
 
-def _invariants(outcome: Outcome) -> list[Invariant]:
-    """Return the invariants of a hunt with the number of their checks."""
+def _build_invariants(outcome: Outcome) -> list[Invariant]:
+    """Build an `Invariant`, with its check count, for each invariant that the run checked."""
     counts = dict(outcome.checked)
     if outcome.violated:
-        # an exception in a member is no check that anybody counts
+        # A violation caused by an exception in a member has no check counter.
         counts[outcome.invariant] = counts.get(outcome.invariant) or 1
-    answered = outcome.wrong_answer.end if outcome.wrong_answer else None
-    found = {name: Invariant(name, lambda: int(answered or outcome.at)) for name in counts}
-    for name, invariant in found.items():
+    response_time = outcome.wrong_response.end if outcome.wrong_response else None
+    invariants = {
+        name: Invariant(name, lambda: int(response_time or outcome.at)) for name in counts
+    }
+    for name, invariant in invariants.items():
         invariant.checked = counts[name]
     if outcome.violated:
-        found[outcome.invariant].fail(outcome.message)
+        invariants[outcome.invariant].fail(outcome.message)
     elif outcome.verdict == UNKNOWN:
-        found["linearizable"].stopped = "its search reached the limit"
-    return list(found.values())
+        invariants["linearizable"].stopped = "the linearizability search reached its step limit"
+    return list(invariants.values())
 
 
-def _nodes(names: Iterable[str], truth: GroundTruth, leader: str | None) -> Json:
+def _describe_nodes(names: Iterable[str], truth: GroundTruth, leader: str | None) -> Json:
     return {
         name: {
             "role": "manager",

@@ -1,13 +1,13 @@
-"""Searches many seeds on many workers for a violation.
+"""Runs the fuzzer over a range of seeds on parallel workers, and saves progress for resuming.
 
-    seeds A..B ──chunks──> workers: draw, play ──totals──> here ──> journal
-    first violation ─────> here: play again, shrink ──> Counterexample
+    seeds A..B ──chunks──> workers: draw, run  ──totals──> here ──> journal
+    first violation ─────> here: rerun, shrink ──> Counterexample
 
 A run depends only on target and seed, so that an interrupted search continues with the remaining
 seeds. Workers run hunts; the calling process shrinks what they find.
 
-Not here: what a hunt is (`target.py`, `run.py`), its output (`cli/hunt.py`), where workers come
-from (`runner/executor.py`).
+Targets are defined in `target.py`, output is printed by `cli/hunt.py`, and workers are provided by
+`runner/executor.py`.
 """
 
 from __future__ import annotations
@@ -21,64 +21,73 @@ from pathlib import Path
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, UNKNOWN, Outcome
 from simswarm.hunt.target import Target
 from simswarm.runner import executor
-from simswarm.runner.journal import Journal, Row, run_parameters, short_id
+from simswarm.runner.journal import Journal, Row, build_run_parameters, compute_short_id
 
 QUEUED_CHUNKS = 2
-"""Chunks in the queue beyond those that are running."""
+"""The number of jobs to keep queued, in addition to the running jobs."""
 POLL_SECONDS = 0.2
 """Seconds between two checks of the time budget."""
 
 
 @dataclass(frozen=True)
 class Chunk:
-    """Consecutive seeds for one worker."""
+    """A range of consecutive seeds that is submitted to a worker as one job."""
 
     target: Target
     first: int
     count: int
     stop: bool = True
-    """Stop at the first violation."""
+    """True to stop at the first violation."""
 
 
 @dataclass
 class Totals:
-    """Totals of many hunts."""
+    """Aggregated statistics of many runs."""
 
     runs: int = 0
     cpu_seconds: float = 0.0
     simulated: int = 0
-    """Nanoseconds."""
+    """The total simulated time, in nanoseconds."""
     steps: int = 0
     not_recoverable: int = 0
     unknown: int = 0
     counters: dict[str, int] = field(default_factory=dict)
     failed: list[tuple[int, str, str]] = field(default_factory=list)
-    """(Seed, invariant, message) of violations."""
+    """The (seed, invariant, message) of each violation."""
 
     def add_run(self, seed: int, outcome: Outcome) -> None:
-        """Add a run."""
+        """Add the outcome of one run to the totals."""
         failed = [(seed, outcome.invariant, outcome.message)] if outcome.violated else []
-        lost, unknown = (outcome.verdict == verdict for verdict in (NOT_RECOVERABLE, UNKNOWN))
-        self.add(Totals(1, 0.0, outcome.at, outcome.steps, lost, unknown, outcome.counters, failed))
+        self.add(
+            Totals(
+                runs=1,
+                simulated=outcome.at,
+                steps=outcome.steps,
+                not_recoverable=outcome.verdict == NOT_RECOVERABLE,
+                unknown=outcome.verdict == UNKNOWN,
+                counters=outcome.counters,
+                failed=failed,
+            )
+        )
 
     def add(self, other: Totals) -> None:
-        """Add other totals."""
+        """Merge other totals into these."""
         self.runs += other.runs
         self.cpu_seconds += other.cpu_seconds
         self.simulated += other.simulated
         self.steps += other.steps
         self.not_recoverable += other.not_recoverable
         self.unknown += other.unknown
-        for name, seen in other.counters.items():
-            self.counters[name] = self.counters.get(name, 0) + seen
+        for name, count in other.counters.items():
+            self.counters[name] = self.counters.get(name, 0) + count
         self.failed += other.failed
 
 
 def run_chunk(chunk: Chunk) -> Totals:
-    """Play the seeds of a chunk, in a worker."""
+    """Run the seeds of a chunk and return their totals. This function runs in a worker."""
     totals = Totals()
     begun = time.process_time()
-    for seed, outcome in chunk.target.outcomes(range(chunk.first, chunk.first + chunk.count)):
+    for seed, outcome in chunk.target.run_seeds(range(chunk.first, chunk.first + chunk.count)):
         totals.add_run(seed, outcome)
         if totals.failed and chunk.stop:
             break
@@ -86,14 +95,17 @@ def run_chunk(chunk: Chunk) -> Totals:
     return totals
 
 
-# ── what is done already ─────────────────────────────────────────────────────────────────────
+# ── saved progress ───────────────────────────────────────────────────────────────────────────
 
 
 class FinishedSeeds:
-    """The finished seeds, kept in a journal if there is a folder."""
+    """Tracks the finished seeds of a search, and saves them in a journal if given a directory."""
 
     def __init__(self, parameters: Row, folder: Path | None = None, *, fresh: bool = False) -> None:
-        """Continue the folder's journal, unless that search is complete."""
+        """Load saved progress from the journal in `folder`.
+
+        The journal is discarded if `fresh` is True or if it records a completed search.
+        """
         self._chunks: dict[int, int] = {}
         self._journal = None if folder is None else Journal(folder)
         self.totals = Totals()
@@ -108,9 +120,9 @@ class FinishedSeeds:
             self._journal.delete()
             rows = self._journal.open(parameters)
         for row in rows:
-            self._take(row)
+            self._load_journal_row(row)
 
-    def _take(self, row: Row) -> None:
+    def _load_journal_row(self, row: Row) -> None:
         if row["first"] in self._chunks:
             return
         self._chunks[row["first"]] = row["count"]
@@ -119,7 +131,7 @@ class FinishedSeeds:
         self.totals.add(Totals(**kept, failed=failed))
 
     def add(self, chunk: Chunk, totals: Totals) -> None:
-        """Record the seeds that were run: a violation may have ended the chunk early."""
+        """Record a job's statistics, and mark the seeds that it actually ran as finished."""
         self._chunks[chunk.first] = totals.runs
         self.totals.add(totals)
         if self._journal is not None:
@@ -131,8 +143,10 @@ class FinishedSeeds:
         if self._journal is not None:
             self._journal.add([{"end": reason}])
 
-    def remaining(self, first: int, last: int, chunk_size: int = 1) -> Iterator[tuple[int, int]]:
-        """Remaining chunks of at most `chunk_size` seeds, as (first seed, count)."""
+    def iter_remaining_ranges(
+        self, first: int, last: int, chunk_size: int = 1
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the unfinished ranges as (first seed, count), each at most `chunk_size` long."""
         at = first
         while at <= last:
             if at in self._chunks:
@@ -148,55 +162,61 @@ class FinishedSeeds:
 # ── searching ────────────────────────────────────────────────────────────────────────────────
 
 
-def journal_folder(target: Target, first: int, last: int, folder: Path) -> Path:
-    """Return the folder of a search's journal."""
-    return folder / f"{target.label}-{short_id(_parameters(target, first, last))}"
+def get_journal_directory(target: Target, first: int, last: int, folder: Path) -> Path:
+    """Return the directory of a search's journal."""
+    return (
+        folder / f"{target.label}-{compute_short_id(_build_search_parameters(target, first, last))}"
+    )
 
 
-def _parameters(target: Target, first: int, last: int) -> Row:
-    return run_parameters(target=target.about, first=first, last=last)
+def _build_search_parameters(target: Target, first: int, last: int) -> Row:
+    return build_run_parameters(target=target.about, first=first, last=last)
 
 
 @dataclass
 class Search:
-    """A search over seeds first … last."""
+    """A resumable search for violations over the seeds `first` to `last`, inclusive."""
 
     target: Target
     first: int
     last: int
     budget: float | None = None
-    """Wall time in seconds; None: until all seeds are finished."""
+    """The wall-clock time limit in seconds, or None to run all seeds."""
     keep_going: bool = False
-    """Continue after a violation."""
+    """True to continue after a violation."""
     folder: Path | None = None
-    """The folder of the journal; None if nothing is saved."""
+    """The parent directory of the journal, or None if progress is not saved."""
     fresh: bool = False
-    """Forget what the journal holds."""
+    """True to discard saved progress and start over."""
     can_recover: bool = True
-    """False if the target's own events leave a fault in force, or no quorum."""
+    """False if the target's own events leave a fault active or the swarm without a quorum."""
     done: FinishedSeeds = field(init=False)
 
     def __post_init__(self) -> None:
-        searched = self.target, self.first, self.last
-        place = self.folder and journal_folder(*searched, self.folder)
-        self.done = FinishedSeeds(_parameters(*searched), place, fresh=self.fresh)
+        scope = self.target, self.first, self.last
+        journal_directory = (
+            None if self.folder is None else get_journal_directory(*scope, self.folder)
+        )
+        self.done = FinishedSeeds(
+            _build_search_parameters(*scope), journal_directory, fresh=self.fresh
+        )
 
     @property
     def totals(self) -> Totals:
-        """Totals, including earlier calls."""
+        """The totals of all finished seeds, including those loaded from the journal."""
         return self.done.totals
 
     @property
     def next_seed(self) -> int:
-        """The seed to continue with."""
-        return next(self.done.remaining(self.first, self.last), (self.last + 1,))[0]
+        """The lowest seed that has not been run yet."""
+        return next(self.done.iter_remaining_ranges(self.first, self.last), (self.last + 1,))[0]
 
     def run(
         self, workers: Executor, count: int, on_totals: Callable[[Totals], None] | None = None
     ) -> None:
-        """Search until a violation is found, or the seeds or the time are used up."""
+        """Run seeds in parallel until a violation is found, or the seeds or time run out."""
         began = time.monotonic()
-        remaining_chunks = self.done.remaining(self.first, self.last, self.target.chunk)
+        remaining_chunks = self.done.iter_remaining_ranges(self.first, self.last, self.target.chunk)
         running: dict[Future[Totals], Chunk] = {}
         is_out_of_time = False
         while not self._should_stop:
@@ -210,7 +230,7 @@ class Search:
             # wake up regularly to handle signals and to check the time budget
             finished, _ = wait(running, timeout=POLL_SECONDS, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
-                totals = executor.result_of(future, resumable=self.folder is not None)
+                totals = executor.get_job_result(future, resumable=self.folder is not None)
                 self.done.add(running.pop(future), totals)
             if on_totals is not None:
                 on_totals(self.totals)
@@ -223,25 +243,28 @@ class Search:
         return bool(self.totals.failed) and not self.keep_going
 
     @property
-    def distinct(self) -> list[tuple[int, str, str]]:
+    def distinct_failures(self) -> list[tuple[int, str, str]]:
         """For each violated invariant, the failure with the smallest seed."""
-        found: dict[str, tuple[int, str, str]] = {}
+        first_failures: dict[str, tuple[int, str, str]] = {}
         for failure in sorted(self.totals.failed):
-            found.setdefault(failure[1], failure)
-        return list(found.values())
+            first_failures.setdefault(failure[1], failure)
+        return list(first_failures.values())
 
     @property
-    def never_reached(self) -> list[str]:
-        """The target's states that no hunt has reached."""
+    def unreached_goals(self) -> list[str]:
+        """The coverage goals that no run of this search has reached."""
         return [state for state in self.target.states if not self.totals.counters.get(state)]
 
     @property
     def is_decided(self) -> bool:
-        """True if some hunt was judged as far as the target allows."""
+        """True if at least one run was conclusive.
+
+        `not recoverable` counts as conclusive only if the target itself can't recover.
+        """
         totals = self.totals
         return totals.runs > totals.unknown + (totals.not_recoverable if self.can_recover else 0)
 
     @property
-    def is_over(self) -> bool:
-        """True if no seed is left."""
+    def is_complete(self) -> bool:
+        """True if all seeds have been run."""
         return self.next_seed > self.last

@@ -1,14 +1,14 @@
-"""Makes a failing input smaller: leaves items out, then simplifies what is left.
+"""A generic shrinker that minimizes a failing input by removing and simplifying its items.
 
-    passes, again and again ──attempt(candidate)──> kept if it fails like the first one
+    repeated passes ──attempt(candidate)──> kept if it fails like the original input
 
 Invariants:
-    I1. Every input that is kept fails like the first one.
-    I2. At most `budget` inputs are played, and none after `deadline`; then the smallest so far is
+    I1. Every input that is kept fails like the original input.
+    I2. At most `budget` inputs are run, and none after `deadline`; then the smallest so far is
         the result.
 
 Source: delta debugging (Zeller, Hildebrandt, 2002); the order of passes is hypothesis's.
-Not here: the passes for plans (`simplifications.py`) and for scenarios (`swarm/`).
+The shrinking passes are in `raft/simplifications.py` and `swarm/simplifications.py`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ BUDGET = 400
 
 
 class Items(NamedTuple, Generic[InputT]):
-    """The list in an input that items can be left out of."""
+    """Accessors for the list of removable items in an input."""
 
     get: Callable[[InputT], Sequence[Any]]
     put: Callable[[InputT, Sequence[Any]], InputT]
@@ -34,53 +34,54 @@ class Items(NamedTuple, Generic[InputT]):
 
 @dataclass(slots=True, eq=False, repr=False)
 class Shrinker(Generic[InputT, ResultT]):
-    """The smallest input found so far; it starts with one that fails."""
+    """Minimizes a failing input; `best` is the smallest failing input found so far."""
 
     best: InputT
     result: ResultT
     items: Items[InputT]
-    """The items that can be left out."""
+    """Accessors for the items that can be removed."""
     passes: Sequence[Pass[InputT, ResultT]]
-    """Ways to simplify."""
+    """The simplification passes, which are repeated in this order."""
     play: Callable[[InputT], tuple[InputT, ResultT] | None]
-    """Returns an input, perhaps normalised, and its result; None if it doesn't fail like the first
-    one."""
+    """Runs a candidate. Returns the candidate (possibly normalized) and its result if it reproduces
+    the original failure, and None otherwise.
+    """
     allowed: Callable[[InputT], bool]
-    """Tells which inputs are worth playing."""
+    """A predicate that rejects invalid candidates before they are run."""
     final: Pass[InputT, ResultT] | None = None
-    """A pass for when the others change nothing any more."""
+    """A pass that runs only when the other passes make no more progress."""
     budget: int = BUDGET
-    """The maximum number of inputs that are played."""
+    """The maximum number of candidates to run."""
     on_best: Callable[[InputT, ResultT, int], None] | None = None
-    """Called with every smaller input, its result, and the number of inputs played."""
+    """A callback that receives each smaller input, its result, and the number of runs so far."""
     deadline: float = math.inf
-    """A time of `time.monotonic`."""
+    """The `time.monotonic` value at which shrinking stops."""
     runs: int = 0
 
     @property
-    def is_late(self) -> bool:
+    def is_past_deadline(self) -> bool:
         """True if the deadline has passed."""
         return time.monotonic() >= self.deadline
 
     @property
-    def is_over(self) -> bool:
-        """True if the budget or the time is used up."""
-        return self.runs >= self.budget or self.is_late
+    def is_exhausted(self) -> bool:
+        """True if the maximum number of runs or the deadline has been reached."""
+        return self.runs >= self.budget or self.is_past_deadline
 
     def shrink(self) -> InputT:
-        """Simplify until nothing changes any more."""
+        """Repeat the passes until they make no progress or a limit is reached; return `best`."""
         while True:
             before = self.best
             for simplify in self.passes:
                 simplify(self)
             if self.best == before and self.final is not None:
                 self.final(self)
-            if self.best == before or self.is_over:
+            if self.best == before or self.is_exhausted:
                 return self.best
 
     def attempt(self, candidate: InputT) -> bool:
-        """Keep a candidate if it still fails."""
-        if candidate == self.best or self.is_over or not self.allowed(candidate):
+        """Run a candidate; if it still fails, make it the new `best` and return True."""
+        if candidate == self.best or self.is_exhausted or not self.allowed(candidate):
             return False
         self.runs += 1
         kept = self.play(candidate)
@@ -91,11 +92,11 @@ class Shrinker(Generic[InputT, ResultT]):
             self.on_best(self.best, self.result, self.runs)
         return True
 
-    def leave_out(self) -> None:
-        """Leave out halves, quarters, … single items, until none can go."""
+    def remove_items(self) -> None:
+        """Minimize the input by removing halves, then quarters, and finally single items."""
         get, put = self.items
         size = max(1, len(get(self.best)) // 2)
-        while get(self.best) and not self.is_over:
+        while get(self.best) and not self.is_exhausted:
             position, removed = 0, False
             while position < len(items := get(self.best)):
                 if self.attempt(put(self.best, [*items[:position], *items[position + size :]])):
@@ -106,8 +107,8 @@ class Shrinker(Generic[InputT, ResultT]):
                 return
             size = max(1, size // 2)
 
-    def necessary(self) -> tuple[bool, ...]:
-        """For each item that is left, whether the failure is gone without it."""
+    def check_which_items_are_required(self) -> tuple[bool, ...]:
+        """Return, for each remaining item, whether removing it makes the failure disappear."""
         get, put = self.items
         items = get(self.best)
         return tuple(

@@ -1,13 +1,14 @@
-"""Targets of a hunt: managers alone (here), or a scenario's whole swarm (`swarm/target.py`).
+"""Defines the interface for fuzzing targets (systems under test), and the Raft-only target.
 
-    target.outcomes(seeds)        the outcome of each seed's run        (in a worker)
-    target.counterexample(seed)   the failed run of a seed, as a file   (in the process that asks)
+    target.run_seeds(seeds)        the outcome of each seed's run        (in a worker)
+    target.reproduce_failure(seed)   the failed run of a seed, as a file   (in the calling process)
     target.shrink(…)              the smallest file that fails in the same way
 
 A target is a plain value, so that it can be sent to workers, and the same seed gives the same run
 there.
 
-Not here: which seeds, on which workers (`search.py`).
+The target for complete swarms is in `swarm/target.py`. Seeds are distributed to workers by
+`search.py`.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Protocol
 
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.planfile import Finding, in_words, write
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.planfile import Finding, format_fault, write
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import OracleSet, Outcome, play
-from simswarm.hunt.raft.simplifications import plan_shrinker
+from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.raft.states import PROBES
 from simswarm.hunt.shrinker import BUDGET
 from simswarm.swarm.base.errors import SimswarmError
@@ -34,7 +35,7 @@ OnText = Callable[[str, int], None]
 
 @dataclass(frozen=True)
 class Counterexample:
-    """A run that failed, as a scenario file that shows it again."""
+    """A failed run, with the text of a scenario file that reproduces it."""
 
     seed: int
     text: str
@@ -45,122 +46,128 @@ class Counterexample:
     original_count: int
     """The number of faults and events before shrinking."""
     faults: tuple[str, ...]
-    """The remaining faults and events, as the file has them."""
+    """The remaining faults and events, formatted as in the file."""
     necessary: tuple[bool, ...] = ()
-    """For each, True if the failure needs it; empty if the run wasn't shrunk."""
+    """For each of `faults`, True if the failure depends on it; empty if the run wasn't shrunk."""
     runs: int = 0
-    """The number of runs for shrinking."""
+    """The number of runs that shrinking took."""
     is_unfinished: bool = False
-    """True if the time for shrinking was over before the end."""
+    """True if shrinking was cut short by its time limit."""
     finding: Finding | None = None
-    """The plan, if managers run alone."""
+    """The plan, in a managers-only hunt."""
     found: Plan | None = None
-    """The plan before shrinking, if managers run alone."""
+    """The plan before shrinking, in a managers-only hunt."""
     outcome: Outcome | None = field(default=None, compare=False)
-    """The result with its trace, if managers run alone."""
+    """The result with its trace, in a managers-only hunt."""
 
 
 class NotReproducible(SimswarmError):
-    """A seed failed on a worker, and doesn't fail here."""
+    """A seed failed in a worker process, but passed when the calling process reran it."""
 
     def __init__(self, seed: int) -> None:
-        super().__init__(f"seed {seed} failed on a worker, and holds here: it is not deterministic")
+        super().__init__(
+            f"seed {seed} failed in a worker process, but passed when rerun, "
+            "so the run is not deterministic"
+        )
 
 
 class Target(Protocol):
-    """Something to hunt."""
+    """The interface of a system under test, which the fuzzer runs once per seed."""
 
     @property
     def label(self) -> str:
-        """The prefix of its files' names."""
+        """The prefix of the names of the target's output files."""
 
     @property
     def about(self) -> dict[str, Any]:
-        """The settings; a search continues a journal only if they are equal."""
+        """The target's settings. A saved search is resumed only if they are unchanged."""
 
     @property
     def states(self) -> tuple[str, ...]:
-        """The counters of `Outcome` that a thorough search leaves above zero."""
+        """The coverage counters in `Outcome` that a thorough search should make nonzero."""
 
     chunk: ClassVar[int]
     """Number of seeds that a worker gets at a time."""
 
-    def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
-        """Return the result of each seed's run."""
+    def run_seeds(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
+        """Run the system once per seed, and yield (seed, outcome) pairs."""
 
-    def counterexample(self, seed: int) -> Counterexample:
-        """Return the failing run of a seed, without shrinking it.
+    def reproduce_failure(self, seed: int) -> Counterexample:
+        """Rerun a failing seed, and return the run as a counterexample, without shrinking.
 
         Raises:
-            NotReproducible: it doesn't fail.
+            NotReproducible: The seed doesn't fail in this process.
         """
 
     def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
-        """Return the smallest file that fails in the same way as a seed's run."""
+        """Minimize the failing run of a seed, and return the smallest counterexample found."""
 
 
 @dataclass(frozen=True)
-class Managers:
-    """Managers alone, under the faults of a profile, perhaps with a planted bug."""
+class ManagersTarget:
+    """A fuzzing target that runs only the managers' Raft group, optionally with a mutant."""
 
     profile: str = "swarm"
     mutant: str = ""
     watch: OracleSet = "all"
     chunk: ClassVar[int] = 10
-    """Takes some tenths of a second."""
+    """The number of seeds per job; a job takes a few tenths of a second."""
 
     @property
     def label(self) -> str:
-        """Bug and profile."""
+        """The profile's name, preceded by the id of the planted bug if there is one."""
         return f"{self.mutant.lower()}-{self.profile}" if self.mutant else self.profile
 
     @property
     def about(self) -> dict[str, Any]:
-        """All fields."""
+        """The target's fields as a dictionary."""
         return dataclasses.asdict(self)
 
     @property
     def states(self) -> tuple[str, ...]:
-        """Events at the members."""
+        """The names of the Raft events that a thorough search should cover."""
         return PROBES
 
-    def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
-        """Play each seed's plan."""
+    def run_seeds(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
+        """Generate and run one fault plan per seed, and yield (seed, outcome) pairs."""
         with planted(self.mutant):
             for seed in seeds:
-                yield seed, play(plan_of(seed, self.profile), oracles=self.watch, digest=False)
+                yield (
+                    seed,
+                    play(generate_plan(seed, self.profile), oracles=self.watch, digest=False),
+                )
 
-    def counterexample(self, seed: int) -> Counterexample:
-        """Return the plan of a seed, without shrinking it."""
-        finding = self._finding(seed)
+    def reproduce_failure(self, seed: int) -> Counterexample:
+        """Rerun a failing seed, and return its plan as a counterexample, without shrinking."""
+        finding = self._generate_finding(seed)
         with planted(self.mutant):
             outcome = play(finding.plan, oracles=self.watch)
         if not outcome.violated:
             raise NotReproducible(seed)
-        return _counterexample(finding, finding.plan, outcome, seed)
+        return _build_counterexample(finding, finding.plan, outcome, seed)
 
     def shrink(
         self, seed: int, on_text: OnText | None = None, budget: int = BUDGET
     ) -> Counterexample:
-        """Leave out and simplify until nothing more can go."""
-        caught = smallest_of(self._finding(seed), on_text, seed=seed, budget=budget)
-        if caught is None:
+        """Shrink the failing plan of a seed, using at most `budget` runs."""
+        minimal = shrink_finding(self._generate_finding(seed), on_text, seed=seed, budget=budget)
+        if minimal is None:
             raise NotReproducible(seed)
-        return caught
+        return minimal
 
-    def _finding(self, seed: int) -> Finding:
-        plan = plan_of(seed, self.profile)
+    def _generate_finding(self, seed: int) -> Finding:
+        plan = generate_plan(seed, self.profile)
         return Finding(plan, "", self.mutant, f"{self.label}-{seed}")
 
 
-def smallest_of(
+def shrink_finding(
     finding: Finding,
     on_text: OnText | None = None,
     *,
     seed: int | None = None,
     budget: int = BUDGET,
 ) -> Counterexample | None:
-    """Return the smallest plan that fails in the same way as this one; None if it doesn't fail.
+    """Minimize a saved Raft test case; return the counterexample, or None if it doesn't fail.
 
     Args:
         finding: The plan, and the bug that is planted.
@@ -171,38 +178,38 @@ def smallest_of(
 
     def on_best(best: Plan, outcome: Outcome, runs: int) -> None:
         if on_text is not None:
-            on_text(write(_with(finding, best, outcome)), runs)
+            on_text(write(_copy_finding_with_plan(finding, best, outcome)), runs)
 
     with planted(finding.mutant):
         outcome = play(finding.plan)
         if not outcome.violated:
             return None
-        shrinker = plan_shrinker(finding.plan, outcome, budget=budget, on_best=on_best)
+        shrinker = build_plan_shrinker(finding.plan, outcome, budget=budget, on_best=on_best)
         small = shrinker.shrink()
-        necessary = shrinker.necessary()
+        necessary = shrinker.check_which_items_are_required()
         outcome = play(small, keep_trace=True)
-    caught = _counterexample(finding, small, outcome, seed)
-    return dataclasses.replace(caught, necessary=necessary, runs=shrinker.runs)
+    minimal = _build_counterexample(finding, small, outcome, seed)
+    return dataclasses.replace(minimal, necessary=necessary, runs=shrinker.runs)
 
 
-def _with(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:
+def _copy_finding_with_plan(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:
     return replace(finding, plan=plan, violated=outcome.invariant)
 
 
-def _counterexample(
+def _build_counterexample(
     finding: Finding, plan: Plan, outcome: Outcome, seed: int | None
 ) -> Counterexample:
-    showing = _with(finding, plan, outcome)
+    updated = _copy_finding_with_plan(finding, plan, outcome)
     return Counterexample(
         plan.seed if seed is None else seed,
-        write(showing),
+        write(updated),
         outcome.invariant,
         outcome.message,
         outcome.at,
         outcome.digest,
         len(finding.plan.faults),
-        tuple(in_words(fault, plan) for fault in plan.faults),
-        finding=showing,
+        tuple(format_fault(fault, plan) for fault in plan.faults),
+        finding=updated,
         found=finding.plan,
         outcome=outcome,
     )

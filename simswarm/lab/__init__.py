@@ -1,4 +1,4 @@
-"""Tests a user's Raft, or another replicated state machine, in the simulator with random faults.
+"""Tests a user's Raft implementation, or another replicated state machine, by fault injection.
 
 from simswarm import lab
 
@@ -9,10 +9,10 @@ class MyNode:
 print(lab.hunt(MyNode, members=3, seeds=200))
 
 Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
-simulator), `watching` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
+simulator), `view_checks` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
 `assumptions`, `planning`, `search`, `recorder`, `finding`, `report`. `programs` runs members as
-real processes, and `grading` grades hand-ins. `process` runs unmodified Python programs. `students`
-holds three Rafts with one mistake each, and an adapter for them.
+real processes, and `grading` grades submissions. `process` runs unmodified Python programs.
+`students` has three Raft implementations with one bug each, and an adapter for them.
 """
 
 import importlib
@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.hunt.register_commands import Command as Command
 from simswarm.lab.registers import Registers as Registers
-from simswarm.lab.vocabulary import Answer as Answer
 from simswarm.lab.vocabulary import Effect as Effect
 from simswarm.lab.vocabulary import Input as Input
 from simswarm.lab.vocabulary import Message as Message
@@ -28,6 +27,7 @@ from simswarm.lab.vocabulary import Node as Node
 from simswarm.lab.vocabulary import NotLeader as NotLeader
 from simswarm.lab.vocabulary import PeerLost as PeerLost
 from simswarm.lab.vocabulary import Request as Request
+from simswarm.lab.vocabulary import Response as Response
 from simswarm.lab.vocabulary import Save as Save
 from simswarm.lab.vocabulary import Saved as Saved
 from simswarm.lab.vocabulary import Send as Send
@@ -51,12 +51,12 @@ if TYPE_CHECKING:
     from simswarm.lab.process.program import Refused as Refused
     from simswarm.lab.programs import program as program
     from simswarm.lab.report import Report as Report
-    from simswarm.lab.run import play as play
+    from simswarm.lab.run import run_plan as run_plan
     from simswarm.lab.search import hunt as hunt
     from simswarm.lab.search import shrink as shrink
     from simswarm.lab.strategies import plans as plans
     from simswarm.lab.students import VERSIONS as VERSIONS
-    from simswarm.lab.students import glued as glued
+    from simswarm.lab.students import adapt_raft as adapt_raft
 
 _LAZY_MODULES = {
     "Plan": "simswarm.hunt.raft.plan",
@@ -64,7 +64,7 @@ _LAZY_MODULES = {
     "read_plan": "simswarm.lab.planning",
     "program": "simswarm.lab.programs",
     "Report": "simswarm.lab.report",
-    "play": "simswarm.lab.run",
+    "run_plan": "simswarm.lab.run",
     "hunt": "simswarm.lab.search",
     "shrink": "simswarm.lab.search",
     "plans": "simswarm.lab.strategies",
@@ -76,9 +76,16 @@ _LAZY_MODULES = {
     "Refused": "simswarm.lab.process.program",
     "maelstrom": "simswarm.lab.process.maelstrom",
     "VERSIONS": "simswarm.lab.students",
-    "glued": "simswarm.lab.students",
+    "adapt_raft": "simswarm.lab.students",
 }
-"""Names that are loaded on first use: the process of a hand-in doesn't need the simulator."""
+"""Names that are loaded on first use: a graded submission's process doesn't need the simulator."""
+_OPTIONAL_PACKAGES = {
+    "Process": "greenlet",
+    "Refused": "greenlet",
+    "maelstrom": "greenlet",
+    "plans": "hypothesis",
+}
+"""The optional package that each of these names needs."""
 
 
 def __getattr__(name: str) -> Any:
@@ -88,4 +95,8 @@ def __getattr__(name: str) -> Any:
 
 
 def __dir__() -> list[str]:
-    return sorted([*globals(), *_LAZY_MODULES])
+    from simswarm.extras import is_installed
+
+    # `help` loads every name, so names whose extra is missing are left out
+    missing = [name for name, package in _OPTIONAL_PACKAGES.items() if not is_installed(package)]
+    return sorted({*globals(), *_LAZY_MODULES}.difference(missing))

@@ -1,7 +1,7 @@
-"""Lets users say what their system assumes, and which commands it supports.
+"""Settings that limit fuzzing to the faults and client operations that a system supports.
 
 Invariants:
-    I1. Assumptions only change plans, so a plan alone repeats its run.
+    I1. Assumptions only change plans, so a plan is enough to reproduce its run.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Network = Literal["tcp", "datagrams"]
 Crashes = Literal["never", "kill", "power"]
 ClockRates = Literal["steady", "wrong"]
 MAX_COMMANDS = 2000
-_WORDS = {
+_DESCRIPTIONS = {
     "tcp": "messages arrive in order and at most once",
     "datagrams": "messages may be lost and reordered",
     "never": "members never crash",
@@ -43,22 +43,34 @@ _WORDS = {
 
 
 def require_choice(name: str, value: object, choices: Sequence[str]) -> None:
-    """Raise `InvalidSpec` unless the value of a setting is one of its choices."""
+    """Raise `InvalidSpec` if the `value` of the setting `name` is not one of `choices`."""
     if value not in choices:
-        hint = did_you_mean(str(value), choices) or f"there are {', '.join(map(repr, choices))}"
+        hint = (
+            did_you_mean(str(value), choices) or f"expected one of {', '.join(map(repr, choices))}"
+        )
         raise InvalidSpec(f"lab: {name} can't be {value!r}; {hint}")
 
 
 @dataclass(frozen=True)
 class Assumes:
-    """The faults that a system has to survive. By default a node must survive all of them."""
+    """The fault model of the system under test. By default, all kinds of faults are injected.
+
+    A field that is None takes the default for the kind of node.
+
+    Raises:
+        InvalidSpec: A field has an unknown value.
+    """
 
     network: Network | None = None
-    """With `tcp` no message is repeated or overtaken, but connections can break."""
+    """`datagrams`: messages may be lost, duplicated and reordered. `tcp`: messages arrive in order
+    and at most once, but connections can break.
+    """
     crash: Crashes | None = None
-    """A `kill` keeps all that was written. `power` adds power losses, and disks that fail."""
+    """`never`: no crashes. `kill`: processes are killed, but all written data survives. `power`:
+    power losses and disk failures occur too.
+    """
     clocks: ClockRates | None = None
-    """`wrong` clocks drift and jump. With `steady` ones, members can still be paused."""
+    """`wrong`: clocks drift and jump. `steady`: they don't, but members can still be paused."""
 
     def __post_init__(self) -> None:
         for name, kind in (("network", Network), ("crash", Crashes), ("clocks", ClockRates)):
@@ -67,19 +79,28 @@ class Assumes:
 
     def __str__(self) -> str:
         chosen = dataclasses.asdict(with_defaults(self, Assumes("datagrams", "power", "wrong")))
-        return "; ".join(f"{_WORDS[value]} ({name}={value})" for name, value in chosen.items())
+        return "; ".join(
+            f"{_DESCRIPTIONS[value]} ({name}={value})" for name, value in chosen.items()
+        )
 
     def restrict(self, plan: Plan) -> Plan:
-        """Return a plan without the faults that are assumed not to happen."""
+        """Remove or weaken the faults that this fault model excludes.
+
+        Args:
+            plan: The plan to restrict.
+
+        Returns:
+            A new plan with only the allowed faults.
+        """
         return replace(
             plan,
-            faults=tuple(kept for fault in plan.faults for kept in self._allowed(fault)),
+            faults=tuple(kept for fault in plan.faults for kept in self._restrict_fault(fault)),
             transport="stream" if self.network == "tcp" else plan.transport,
             outside="cut" if (self.crash, plan.outside) == ("never", "down") else plan.outside,
         )
 
-    def _allowed(self, fault: Fault) -> Iterator[Fault]:
-        """Yield a fault, its milder forms, or nothing."""
+    def _restrict_fault(self, fault: Fault) -> Iterator[Fault]:
+        """Yield the fault if it is allowed; otherwise yield its allowed substitutes, if any."""
         match fault:
             case Crash() | CrashOnEvent() | PowerLoss() if self.crash == "never":
                 pass
@@ -101,33 +122,55 @@ class Assumes:
 
 @dataclass(frozen=True)
 class Clients:
-    """The commands that clients send. The defaults depend on the kind of node."""
+    """The client workload settings. Fields that are None default to values for the node type.
+
+    Raises:
+        InvalidSpec: `ops` or `commands` is invalid.
+    """
 
     ops: Sequence[str] | None = None
-    """Some of `read`, `write`, `append` and `cas`. If they are listed, a compare-and-set never
-    expects a missing value."""
+    """The operations to use, from `read`, `write`, `append` and `cas`. If they are listed
+    explicitly, a compare-and-set never expects a register to be unset.
+    """
     repeat: bool | None = None
-    """False if a command without an answer must not be sent again: the system has no sessions."""
+    """False if clients must not retry a command after a timeout, because the system doesn't
+    deduplicate commands.
+    """
     commands: int | None = None
-    """The rough number of commands in a run, which gets more clients, time and faults for them."""
+    """The approximate number of commands per run, up to 2,000. Setting it adds clients, time and
+    faults to each run.
+    """
 
     def __post_init__(self) -> None:
         if self.ops is not None:
             if isinstance(self.ops, str):
-                raise InvalidSpec(f"lab: ops is a list such as ('read', 'write'), not {self.ops!r}")
+                raise InvalidSpec(
+                    f"lab: ops must be a list such as ('read', 'write'), not {self.ops!r}"
+                )
             for op in self.ops:
                 require_choice("an operation", op, OPS)
             if READ not in self.ops or not (WRITE in self.ops or APPEND in self.ops):
-                raise InvalidSpec("lab: ops needs read, and write or append, or nothing is checked")
+                raise InvalidSpec(
+                    "lab: ops must include read, and write or append; otherwise nothing is checked"
+                )
         if self.commands is not None and self.commands not in range(1, MAX_COMMANDS + 1):
-            raise InvalidSpec(f"lab: commands is from 1 to {MAX_COMMANDS:,}, not {self.commands!r}")
+            raise InvalidSpec(
+                f"lab: commands must be between 1 and {MAX_COMMANDS:,}, not {self.commands!r}"
+            )
 
     def __str__(self) -> str:
         repeats = "never" if self.repeat is False else "may"
-        return f"{', '.join(self.ops or OPS)}; they {repeats} repeat an unanswered command"
+        return f"{', '.join(self.ops or OPS)}; clients {repeats} retry a command after a timeout"
 
     def restrict(self, plan: Plan) -> Plan:
-        """Return a plan whose clients send only these commands."""
+        """Restrict a fault plan's client workload to the allowed operations and retry policy.
+
+        Args:
+            plan: The plan to restrict.
+
+        Returns:
+            A new plan whose clients follow these settings.
+        """
         retry = plan.retry and self.repeat is not False
         return replace(plan, ops=tuple(self.ops or ()), retry=retry)
 
@@ -135,11 +178,11 @@ class Clients:
 SettingsT = TypeVar("SettingsT", Assumes, Clients)
 
 
-def with_defaults(given: SettingsT | None, defaults: SettingsT) -> SettingsT:
-    """Return the settings, with defaults for those that are None."""
-    if given is None:
+def with_defaults(settings: SettingsT | None, defaults: SettingsT) -> SettingsT:
+    """Return `settings` with every field that is None filled in from `defaults`."""
+    if settings is None:
         return defaults
-    if type(given) is not type(defaults):
-        raise InvalidSpec(f"lab: expected lab.{type(defaults).__name__}(…), found {given!r}")
-    chosen = {name: value for name, value in vars(given).items() if value is not None}
+    if type(settings) is not type(defaults):
+        raise InvalidSpec(f"lab: expected lab.{type(defaults).__name__}(…), found {settings!r}")
+    chosen = {name: value for name, value in vars(settings).items() if value is not None}
     return dataclasses.replace(defaults, **chosen)

@@ -1,11 +1,11 @@
-"""Exchanges lines with an untrusted process, within limits of time and memory.
+"""Communicates with an untrusted subprocess over stdin and stdout, with time and memory limits.
 
 Invariants:
-    I1. `exchange` ends whatever the process does: it may loop, sleep, flood its output or not read.
+    I1. `exchange` terminates even if the process loops, sleeps, floods its output or never reads.
     I2. Waiting for a CPU doesn't count against the process, so a busy machine changes no verdict.
         That needs Linux's `/proc`; elsewhere real time counts.
 
-Not here: the meaning of lines (`jsonlines.py`), isolation (`grading/sandbox.py`).
+The protocol is defined in `jsonlines.py`, and isolation is implemented in `grading/sandbox.py`.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from simswarm.hunt.raft.found import InvariantViolated
+from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab import hangs
 
 LIMITS = "within its limits"
 MAX_LINE = 1 << 20
-"""Bytes of one reply."""
+"""The maximum size of a reply, in bytes."""
 MAX_MEMORY = 512 << 20
-"""Bytes of a process and all its descendants."""
+"""The memory limit of a process together with its descendants, in bytes."""
 CHECK_PERIOD = 0.1
-"""Seconds between two measurements of a process."""
+"""The interval between checks of a process's CPU and memory usage, in seconds."""
 _CHUNK = 1 << 16
-_LAST_WORDS = 500
-"""Bytes of stderr that are kept."""
+_STDERR_TAIL_BYTES = 500
+"""The number of bytes kept from the end of stderr, for error messages."""
 
 
-class Usage(NamedTuple):
-    """The resources of a process and its descendants."""
+class ResourceUsage(NamedTuple):
+    """The resource usage of a process and its descendants."""
 
     cpu_seconds: float = 0.0
     memory: int = 0
@@ -44,7 +44,7 @@ class Usage(NamedTuple):
 
 
 class ChildProcess:
-    """A running program that answers each line with one line."""
+    """A subprocess that responds to each line on stdin with one line on stdout."""
 
     def __init__(
         self,
@@ -52,7 +52,10 @@ class ChildProcess:
         env: Mapping[str, str] | None,
         siblings: Iterable[ChildProcess],
     ) -> None:
-        """`siblings`: the program's current processes, which may grow while this one works."""
+        """Start the subprocess.
+
+        The memory usage of the `siblings` processes is also checked while this process is busy.
+        """
         self._siblings = siblings
         pipe = subprocess.PIPE
         self._child = child = subprocess.Popen(
@@ -70,7 +73,7 @@ class ChildProcess:
         self._poll = select.poll()
         self._poll.register(self._out, select.POLLIN)
         self._poll.register(self._err, select.POLLIN)
-        self._last_words = b""
+        self._stderr_tail = b""
         self._checked = time.monotonic()
 
     @property
@@ -78,47 +81,50 @@ class ChildProcess:
         return self._child.returncode is not None
 
     def exchange(self, line: bytes) -> bytes:
-        """Send a line and return the reply.
+        """Write a request line to the subprocess's stdin, and return its response line.
 
         Raises:
             InvariantViolated: the process has ended or hangs, or it or a sibling exceeds a limit.
         """
         unsent, reply, spent = line + b"\n", b"", 0.0
-        before: Usage | None = None
+        before: ResourceUsage | None = None
         while unsent or not reply.endswith(b"\n"):
-            unsent = unsent and self._write(unsent)
-            chunk = self._read(0.001 if unsent else CHECK_PERIOD)
+            if unsent:
+                unsent = self._write_stdin(unsent)
+            chunk = self._read_stdout(0.001 if unsent else CHECK_PERIOD)
             if chunk is None:
                 self.close()
-                words = self._last_words.decode(errors="replace").strip()
-                message = f"the program has ended with exit code {self._child.returncode}"
-                raise InvariantViolated("no exception", f"{message}: {words}" if words else message)
+                stderr = self._stderr_tail.decode(errors="replace").strip()
+                message = f"the program exited with exit code {self._child.returncode}"
+                raise InvariantViolated(
+                    "no exception", f"{message}: {stderr}" if stderr else message
+                )
             reply += chunk
             if len(reply) > MAX_LINE:
                 raise InvariantViolated(LIMITS, f"a reply is longer than {MAX_LINE >> 20} MiB")
             if time.monotonic() >= self._checked + CHECK_PERIOD:
-                usage = self._measure()
-                self._measure_siblings()
+                usage = self._measure_own_usage()
+                self._check_sibling_memory_usage()
                 if before is not None:
                     # a process that sleeps would never use up its CPU time
                     asleep = 0 if usage.is_runnable else CHECK_PERIOD
                     spent += max(usage.cpu_seconds - before.cpu_seconds, asleep)
                 before = usage
                 if spent > hangs.STEP_SECONDS:
-                    raise hangs.hang()
+                    raise hangs.build_hang_violation()
         return reply
 
     def close(self) -> None:
-        """Give the process a moment to end, then kill its whole group."""
+        """Close the process's stdin, wait briefly for it to exit, then kill its process group."""
         if self.is_closed:
             return
         self._pipes[0].close()
         deadline = time.monotonic() + 3 * CHECK_PERIOD
-        while time.monotonic() < deadline and self._read(CHECK_PERIOD) is not None:
+        while time.monotonic() < deadline and self._read_stdout(CHECK_PERIOD) is not None:
             pass
-        self._kill()
+        self._kill_process_group()
 
-    def _kill(self) -> None:
+    def _kill_process_group(self) -> None:
         # the child isn't reaped yet, so its number can't belong to another group
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(self._child.pid, signal.SIGKILL)
@@ -126,8 +132,8 @@ class ChildProcess:
         for file in self._pipes:
             file.close()
 
-    def _write(self, data: bytes) -> bytes:
-        """Write as much as the pipe takes, and return the rest."""
+    def _write_stdin(self, data: bytes) -> bytes:
+        """Write as much as possible without blocking, and return the unwritten bytes."""
         try:
             return data[os.write(self._in, data) :]
         except BlockingIOError:
@@ -135,47 +141,51 @@ class ChildProcess:
         except BrokenPipeError:
             return b""
 
-    def _read(self, seconds: float) -> bytes | None:
-        """Wait for output, and return what stdout has; None at its end."""
+    def _read_stdout(self, seconds: float) -> bytes | None:
+        """Wait for output, and return the bytes read from stdout, or None at end of file."""
         output: bytes | None = b""
         for descriptor, _ in self._poll.poll(1000 * seconds):
             chunk = os.read(descriptor, _CHUNK)
             if descriptor == self._out:
                 output = chunk or None
             elif chunk:
-                self._last_words = (self._last_words + chunk)[-_LAST_WORDS:]
+                self._stderr_tail = (self._stderr_tail + chunk)[-_STDERR_TAIL_BYTES:]
             else:
                 self._poll.unregister(descriptor)
         return output
 
-    def _measure_siblings(self) -> None:
+    def _check_sibling_memory_usage(self) -> None:
         for other in self._siblings:
             if not other.is_closed and time.monotonic() >= other._checked + CHECK_PERIOD:
-                other._measure()
+                other._measure_own_usage()
 
-    def _measure(self) -> Usage:
-        usage, self._checked = usage_of(self._child.pid), time.monotonic()
+    def _measure_own_usage(self) -> ResourceUsage:
+        usage, self._checked = measure_usage(self._child.pid), time.monotonic()
         if usage.memory > MAX_MEMORY:
-            self._kill()
-            raise InvariantViolated(LIMITS, f"it uses more than {MAX_MEMORY >> 20} MiB of memory")
+            self._kill_process_group()
+            raise InvariantViolated(
+                LIMITS, f"the program uses more than {MAX_MEMORY >> 20} MiB of memory"
+            )
         return usage
 
 
-def usage_of(pid: int) -> Usage:
-    """Measure a process and its descendants. The fields of `stat` are described in proc(5)."""
+def measure_usage(pid: int) -> ResourceUsage:
+    """Return the CPU and memory usage of a process and its descendants, as read from `/proc`."""
     ticks, pages, is_runnable = 0, 0, False
     pending = [str(pid)]
     while pending:
-        folder = Path("/proc", pending.pop())
+        directory = Path("/proc", pending.pop())
         with suppress(OSError):  # it has just ended, or there is no /proc
-            fields = _stat(folder)
+            fields = _read_proc_stat_fields(directory)
             ticks += sum(map(int, fields[11:15]))
             pages += int(fields[21])
-            for thread in (folder / "task").iterdir():
-                is_runnable |= _stat(thread)[0] == b"R"
+            for thread in (directory / "task").iterdir():
+                is_runnable |= _read_proc_stat_fields(thread)[0] == b"R"
                 pending += (thread / "children").read_text().split()
-    return Usage(ticks / os.sysconf("SC_CLK_TCK"), pages * os.sysconf("SC_PAGE_SIZE"), is_runnable)
+    return ResourceUsage(
+        ticks / os.sysconf("SC_CLK_TCK"), pages * os.sysconf("SC_PAGE_SIZE"), is_runnable
+    )
 
 
-def _stat(folder: Path) -> list[bytes]:
-    return (folder / "stat").read_bytes().rpartition(b")")[2].split()
+def _read_proc_stat_fields(directory: Path) -> list[bytes]:
+    return (directory / "stat").read_bytes().rpartition(b")")[2].split()

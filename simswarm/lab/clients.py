@@ -1,15 +1,16 @@
-"""The clients of the lab. They send random commands during the faults, and chosen ones afterwards.
+"""The simulated clients that send commands to the nodes under test.
+
+Commands are random during the fault phase. Afterwards, `recovery.py` queues specific commands.
 
 Invariants:
-    I1. The lab sends no command of its own. A chosen command comes from one of the same clients,
-        with its next number, a key and a value like any other, at its usual pace, and to the member
-        that it would have asked anyway.
-    I2. Clients know nothing about leaders but what the members answer.
-    I3. Clients with listed operations that don't repeat commands are strict, like Jepsen's: a late
-        answer enters the history, and a refused value must never appear.
+    I1. A node can't distinguish a queued command from a random command: it comes from the same
+        clients, with the next sequence number, an ordinary key and value, the usual timing, and the
+        usual choice of member.
+    I2. Clients learn about leaders only from the members' responses.
+    I3. Clients that have explicit operations and don't retry are strict, like Jepsen's: a late
+        response is added to the history, and a refused value must never become visible.
 
-Not here: sending, repeating and the history (`hunt/raft/clients.py`), the choice
-(`recovery.py`).
+Sending, retrying and the history are implemented in `hunt/raft/clients.py`.
 """
 
 from __future__ import annotations
@@ -28,78 +29,85 @@ from simswarm.worlds.sim.world import World
 
 NEVER_WRITTEN = "0.0"
 ID_STEP = 100
-"""A strict client adds this to its id when it gives up: a session has one open command."""
+"""The amount by which a strict client increases its id after a timeout, because a session may have
+only one outstanding command.
+"""
 LATE_TIMEOUTS = 100
-"""Election timeouts for which a late answer is still heard."""
+"""The number of election timeouts during which a late response is still recorded."""
 
 
-class Order(NamedTuple):
-    """A command that the next free client sends."""
+class QueuedCommand(NamedTuple):
+    """A pending client command (an operation and a key), which the next idle client will send."""
 
     op: str
     key: str
 
 
 class LabClients(Clients):
-    """All clients of a run in the lab. A plan without clients gets one for its recovery."""
+    """The simulated clients of a test run.
+
+    If the fault plan has no clients, a single client is added for the recovery phase.
+    """
 
     def __init__(self, world: World, plan: Plan, entropy: Entropy) -> None:
         # a user's node has no sessions that expire, and the base class must start no clients
         super().__init__(world, replace(plan, clients=0, session_life=0), entropy)
-        self.orders: deque[Order] = deque()
+        self.queue: deque[QueuedCommand] = deque()
         self.refusals: dict[str, str] = {}
         """The members that have refused their latest request, each with a description."""
         self.reachable = plan.names
         """The members that clients can connect to."""
         for name in range(1, max(1, plan.clients) + 1):
             own = entropy.fork(f"client/{name}")
-            client = LabClient(self, name, own, only_orders=not plan.clients)
-            world.env.call_in(entropy.integer(0, plan.think * MILLISECOND), client.next, None)
+            client = LabClient(self, name, own, only_queued=not plan.clients)
+            world.env.call_in(
+                entropy.integer(0, plan.think * MILLISECOND), client.send_next_command, None
+            )
 
     @property
-    def are_served(self) -> bool:
-        """True if all orders have been answered, and no client waits."""
-        return not self.orders and not self.open
+    def are_all_commands_finished(self) -> bool:
+        """True if the queue is empty and no client is waiting for a response."""
+        return not self.queue and not self.open
 
 
 class LabClient(Client):
-    """A client for which all operations are equally likely, and that tries every member."""
+    """A client that picks operations at random, and fails over to each member in turn."""
 
     _clients: LabClients
 
     def __init__(
-        self, clients: LabClients, name: int, entropy: Entropy, *, only_orders: bool
+        self, clients: LabClients, name: int, entropy: Entropy, *, only_queued: bool
     ) -> None:
         super().__init__(clients, name, entropy)
-        self._only_orders = only_orders
+        self._only_queued = only_queued
         self._is_strict = bool(clients.plan.ops) and not clients.plan.retry
         self._id = name
-        self._order: Order | None = None
-        """The order that the current command stands for."""
+        self._queued_command: QueuedCommand | None = None
+        """The queue entry from which the current command was created, if any."""
         self._tried: list[str] = []
-        """The members that were asked in vain since the last answer."""
+        """The members that were tried without success since the last successful response."""
 
-    def next(self, _: None) -> None:
-        """Send a random command during the faults; afterwards the next order, if there is one."""
-        orders = self._clients.orders
-        self._order = orders.popleft() if orders else None
-        if self._order is not None:
-            self._begin(self._order.op, self._order.key)
-        elif self._clients.closing or self._only_orders:
-            self._schedule_next()
+    def send_next_command(self, _: None) -> None:
+        """Send the next queued command, or a random command during the fault phase."""
+        queue = self._clients.queue
+        self._queued_command = queue.popleft() if queue else None
+        if self._queued_command is not None:
+            self._start_operation(self._queued_command.op, self._queued_command.key)
+        elif self._clients.closing or self._only_queued:
+            self._schedule_next_command()
         else:
-            super().next(None)
+            super().send_next_command(None)
 
-    def on_reply(self, answer: object) -> None:
-        """Handle a response or a timeout, and remember a refusal."""
-        if isinstance(answer, Redirect):
-            leader = f"{answer.leader!s:.20} as the leader" if answer.leader else "no leader"
+    def on_reply(self, response: object) -> None:
+        """Handle a response or a timeout, and record any refusal for use in error messages."""
+        if isinstance(response, Redirect):
+            leader = f"{response.leader!s:.20} as the leader" if response.leader else "no leader"
             self._clients.refusals[self._target] = f"refused and named {leader}"
         else:
             self._clients.refusals.pop(self._target, None)
-        super().on_reply(answer)
+        super().on_reply(response)
 
-    def _operation(self) -> str:
+    def _choose_operation(self) -> str:
         return self._entropy.choice(self._clients.plan.ops or OPS)
 
     def _make_command(self, op: str, key: str) -> Command:
@@ -108,25 +116,25 @@ class LabClient(Client):
             return replace(command, expected=NEVER_WRITTEN)
         return command
 
-    def _ask(self, command: Command) -> None:
+    def _submit_command(self, command: Command) -> None:
         while self._target not in self._clients.reachable:
             self._choose_member("")
-        super()._ask(command)
+        super()._submit_command(command)
 
-    def _call(self, command: Command, timeout: int) -> None:
+    def _send_request(self, command: Command, timeout: int) -> None:
         world, history = self._clients.world, self._clients.history
         if not self._is_strict:
-            super()._call(command, timeout)
+            super()._send_request(command, timeout)
             return
         position: int | None = None
 
-        def on_reply(answer: object) -> None:
+        def on_reply(response: object) -> None:
             nonlocal position
             if position is None:
-                position = len(history)  # if the client gives up, it adds the command there
-                self.on_reply(answer)
-            elif isinstance(answer, Done):
-                output = answer.output if command.op in (READ, CAS) else None
+                position = len(history)  # On a timeout, the command is added here.
+                self.on_reply(response)
+            elif isinstance(response, Done):
+                output = response.output if command.op in (READ, CAS) else None
                 history[position] = replace(history[position], output=output, end=world.now)
 
         world.call(
@@ -134,16 +142,19 @@ class LabClient(Client):
         )
         world.env.call_in(timeout, on_reply, None)
 
-    def _retry(self, command: Command) -> None:
+    def _retry_command(self, command: Command) -> None:
         if self._is_strict:
             # with a new value, a refused command that takes effect after all can be noticed
-            self._begin(command.op, command.key)
+            self._start_operation(command.op, command.key)
         else:
-            super()._retry(command)
+            super()._retry_command(command)
 
     def _choose_member(self, leader: str) -> None:
-        """Choose the leader if it is known, else the next member, but none twice before all have
-        been asked: members may name each other, or one that is gone, as the leader."""
+        """Choose the member to contact next: the leader if known, otherwise the next in order.
+
+        No member is tried twice before all have been tried, because members may redirect to each
+        other or to a leader that is down.
+        """
         if self._pinned and not self._clients.closing:
             return
         names = self._clients.plan.names
@@ -154,12 +165,12 @@ class LabClient(Client):
         choices = (leader, *names[after:], *names[:after])
         self._target = next(name for name in choices if name in names and name not in self._tried)
 
-    def _done(self, command: Command, answer: Done) -> None:
+    def _complete_command(self, command: Command, response: Done) -> None:
         self._tried.clear()
-        super()._done(command, answer)
+        super()._complete_command(command, response)
 
-    def _give_up(self) -> None:
-        if self._order is not None:
-            self._clients.orders.appendleft(self._order)
+    def _abandon_command(self) -> None:
+        if self._queued_command is not None:
+            self._clients.queue.appendleft(self._queued_command)
         self._id += ID_STEP
-        super()._give_up()
+        super()._abandon_command()

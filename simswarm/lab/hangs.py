@@ -1,6 +1,6 @@
-"""Interrupts a user's Raft node that hangs in a step (its reaction to one input).
+"""Detects and interrupts a user's Raft node that hangs while it is processing an input.
 
-Not here: nodes in other processes (`child.py`), runs with too many steps (`watching.py`).
+`child.py` detects hangs in subprocesses, and `view_checks.py` detects runs with too many steps.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
-from simswarm.hunt.raft.found import InvariantViolated
-from simswarm.hunt.raft.watchdog import every_cpu_interval
+from simswarm.hunt.raft.violations import InvariantViolated
+from simswarm.hunt.raft.watchdog import interrupt_periodically
 from simswarm.lab.tracebacks import describe_callers
 
 HANGS = "every step returns"
@@ -20,29 +20,33 @@ STEP_SECONDS = 10.0
 """The CPU time that one step may take. No other verdict of the lab depends on real time."""
 
 
-def hang(places: str = "") -> InvariantViolated:
-    """Return the violation of a step that has used up its time."""
+def build_hang_violation(places: str = "") -> InvariantViolated:
+    """Return the violation for a step that exceeded its time limit."""
     return InvariantViolated(
-        HANGS, f"one step has computed or slept for over {STEP_SECONDS:g} s{places}"
+        HANGS, f"the node hung: a single step computed or slept for over {STEP_SECONDS:g} s{places}"
     )
 
 
-def watch_steps(steps: Callable[[], int]) -> AbstractContextManager[None]:
-    """Raise `hang()` in the block if `steps()` doesn't change for `STEP_SECONDS` of CPU time."""
+def detect_hangs(get_step_count: Callable[[], int]) -> AbstractContextManager[None]:
+    """Return a context manager that raises an invariant violation if the node hangs.
+
+    The node counts as hung if `get_step_count()` returns the same value for `STEP_SECONDS` of CPU
+    time.
+    """
     seen, tenths = -1, 0
 
     def check() -> None:
         nonlocal seen, tenths
-        seen, tenths = steps(), tenths + 1 if steps() == seen else 0
+        seen, tenths = get_step_count(), tenths + 1 if get_step_count() == seen else 0
         if tenths >= 10:
-            raise hang(describe_callers())
+            raise build_hang_violation(describe_callers())
 
-    return every_cpu_interval(check, STEP_SECONDS / 10, STEP_SECONDS / 10)
+    return interrupt_periodically(check, STEP_SECONDS / 10, STEP_SECONDS / 10)
 
 
 @contextmanager
-def watch_real_waits() -> Iterator[None]:
-    """Let `watch_steps` also count the time in which this process is idle, as in a deadlock."""
+def detect_blocking_hangs() -> Iterator[None]:
+    """Extend hang detection to blocking calls that use no CPU time, such as a deadlock."""
     ended, watched, interval = threading.Event(), threading.get_ident(), STEP_SECONDS / 10
 
     def watch() -> None:

@@ -1,6 +1,6 @@
-"""Repeats runs under other values of `PYTHONHASHSEED`, which decides the order of sets of texts.
+"""Reruns a test with other `PYTHONHASHSEED` values, which change the iteration order of sets.
 
-A process can't change its hash seed, nor find out a random one, so this starts new processes.
+A process can't change its hash seed, nor read a randomly chosen seed, so this starts new processes.
 """
 
 from __future__ import annotations
@@ -36,23 +36,25 @@ with results:
 
 
 class HashSeed(NamedTuple):
-    """The hash seed for a finding's test, or a note that says why there is none."""
+    """The `PYTHONHASHSEED` that reproduces a failure, or an explanation of why none was found."""
 
     needed: int | None = None
     """A hash seed under which the run fails."""
     note: str = ""
 
 
-def own_hash_seed() -> int | None:
-    """Return this process's hash seed; None if it is random."""
+def get_current_hash_seed() -> int | None:
+    """Return this process's hash seed, or None if it is random."""
     if not sys.flags.hash_randomization:
         return 0
-    given = "" if sys.flags.ignore_environment else os.environ.get("PYTHONHASHSEED", "")
-    return int(given) if given.isdecimal() and int(given) else None
+    setting = "" if sys.flags.ignore_environment else os.environ.get("PYTHONHASHSEED", "")
+    return int(setting) if setting.isdecimal() and int(setting) else None
 
 
-def play_elsewhere(play: Callable[[], Outcome], module: str, hash_seed: int) -> Outcome:
-    """Call `play` in a new process with this hash seed. `module` is that of the node's class.
+def run_in_subprocess(run: Callable[[], Outcome], module: str, hash_seed: int) -> Outcome:
+    """Call `run` in a new Python process whose `PYTHONHASHSEED` is `hash_seed`.
+
+    `module` names the module that defines the node's class.
 
     Raises:
         FailedPrecondition: the node can't be passed to another process, or run there.
@@ -60,51 +62,51 @@ def play_elsewhere(play: Callable[[], Outcome], module: str, hash_seed: int) -> 
     # The node may need the current directory, so the child loads the lab before it gets that path.
     lab_modules = [name for name in sys.modules if name.startswith(f"{__package__}.")]
     try:
-        request = pickle.dumps((child_import_path(), lab_modules, sys.path)) + _pickled(
-            play, module
-        )
+        request = pickle.dumps(
+            (child_import_path(), lab_modules, sys.path)
+        ) + _pickle_with_embedded_module(run, module)
     except Exception as error:
         raise FailedPrecondition(f"the node can't be sent to a new process: {error}") from error
     env = os.environ | {"PYTHONHASHSEED": str(hash_seed)}
     command = python_command("-c", _CHILD)
-    done = subprocess.run(command, input=request, env=env, capture_output=True, check=False)
-    if done.returncode:
-        reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+    process = subprocess.run(command, input=request, env=env, capture_output=True, check=False)
+    if process.returncode:
+        reason = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise FailedPrecondition(f"the node can't run in a new process: {reason}")
-    outcome: Outcome = pickle.loads(done.stdout)
+    outcome: Outcome = pickle.loads(process.stdout)
     return outcome
 
 
-def _pickled(play: Callable[[], Outcome], name: str) -> bytes:
-    """Include the code of the node's module if another process can't import that, like a test's."""
+def _pickle_with_embedded_module(run: Callable[[], Outcome], name: str) -> bytes:
+    """Pickle `run`, embedding the node's module if a subprocess can't import it (a test module)."""
     package = name.partition(".")[0]
     module = sys.modules.get(name)
     if module is None or package == "simswarm" or PathFinder.find_spec(package):
-        return bytes(cloudpickle.dumps(play))
+        return bytes(cloudpickle.dumps(run))
     cloudpickle.register_pickle_by_value(module)
     try:
-        return bytes(cloudpickle.dumps(play))
+        return bytes(cloudpickle.dumps(run))
     finally:
         cloudpickle.unregister_pickle_by_value(module)
 
 
-def find_hash_seed(play: Callable[[int], Outcome], failure: Outcome, max_runs: float) -> HashSeed:
+def find_hash_seed(run: Callable[[int], Outcome], failure: Outcome, max_runs: float) -> HashSeed:
     """Find a hash seed that reproduces a failure which was seen under a random hash seed.
 
-    `play` repeats the run under a given hash seed. One run is enough unless the failure depends on
+    `run` repeats the run under a given hash seed. One run is enough unless the failure depends on
     the order of a set.
     """
     try:
         for seed in range(SEARCHED_SEEDS):
             if seed + 1 > max_runs:
-                return explain_unpinned("the CPU time ran out")
-            if play(seed).invariant == failure.invariant:
+                return explain_missing_seed("the CPU time ran out")
+            if run(seed).invariant == failure.invariant:
                 return HashSeed(seed)
     except FailedPrecondition as error:
-        return explain_unpinned(error.message)
-    return explain_unpinned(f"none of {SEARCHED_SEEDS} hash seeds reproduces the failure")
+        return explain_missing_seed(error.message)
+    return explain_missing_seed(f"none of {SEARCHED_SEEDS} hash seeds reproduces the failure")
 
 
-def explain_unpinned(reason: str) -> HashSeed:
-    """Return the result for a test that has to run under any hash seed."""
+def explain_missing_seed(reason: str) -> HashSeed:
+    """Return a `HashSeed` result that explains why no reproducing seed was found."""
     return HashSeed(None, f"the test pins no hash seed: {reason}; hunt with PYTHONHASHSEED=0")

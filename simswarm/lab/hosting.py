@@ -1,4 +1,4 @@
-"""The interface between the lab and programs on simulated operating systems (`process/`)."""
+"""Defines the interfaces for testing unmodified programs on simulated operating systems."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
 
 MAX_ELECTION_TIMEOUT = 400
-"""Milliseconds."""
+"""The default upper bound of a node's election timeout, in milliseconds."""
 
 
 class NotSimulated(InvalidSpec):
-    """A program uses something that the lab doesn't simulate, so it gets no verdict."""
+    """The error raised when a program uses a feature that the lab doesn't simulate, such as TLS."""
 
 
 class Defaults(NamedTuple):
-    """The settings of a hunt that names none."""
+    """The default fault model, client workload and election timeout for a type of node."""
 
     assumes: Assumes = Assumes()
     clients: Clients = Clients()
@@ -29,44 +29,47 @@ class Defaults(NamedTuple):
 
 
 class HostedNode(Node, Protocol):
-    """One boot of a program. Its messages are packets, and travel as datagrams."""
+    """A running instance of a program. Its messages are network packets, sent as datagrams."""
 
     log_lines: list[str]
     """The program's output in the last step."""
 
 
 class Group(Protocol):
-    """The members of one run."""
+    """The interface of the simulated machines that host a program's members during one run."""
 
     exceptions: Counter[str]
-    """Exceptions that were logged, or have ended only a thread or a task; the newest is last."""
+    """Counts of the exceptions that were logged or terminated a thread or task, newest last."""
     shared_packages: tuple[str, ...]
-    """Packages of the program of which all members have the same copy."""
+    """The program's packages that all members share instead of importing their own copies."""
     failed_requests: dict[str, str]
     """For each member, the last error response or exception with which a request has ended."""
     changed_variable: str
-    """A variable that several members or boots have shared, and that has changed; or empty."""
+    """The name of a modified variable that members or boots share, or an empty string."""
     suspect_variables: set[str]
-    """Shared variables that have changed although the code doesn't name them."""
+    """Shared variables that were modified indirectly, for example through `globals()`."""
 
     def boot(self, setup: Setup) -> HostedNode: ...
     def has_data(self, packet: bytes) -> bool: ...
-    def running(self) -> AbstractContextManager[None]: ...
+    def manage_lifetime(self) -> AbstractContextManager[None]: ...
 
 
 @runtime_checkable
-class Hosted(Protocol):
-    """A subclass of `lab.Process`, or the result of `lab.maelstrom`."""
+class HostedProgram(Protocol):
+    """The interface of a program that runs on a simulated operating system.
+
+    Subclasses of `lab.Process` and the result of `lab.maelstrom` implement this interface.
+    """
 
     @property
     def lab_defaults(self) -> Defaults: ...
     def lab_group(self, world: World, plan: Plan) -> Group: ...
 
 
-NodeKind: TypeAlias = MakeNode | Hosted
-"""Everything that the lab can test."""
+NodeKind: TypeAlias = MakeNode | HostedProgram
+"""Any kind of node that the lab can test."""
 
 
-def defaults_of(node: NodeKind) -> Defaults:
-    """Return the settings that suit a kind of node."""
-    return node.lab_defaults if isinstance(node, Hosted) else Defaults()
+def get_defaults(node: NodeKind) -> Defaults:
+    """Return the default fault model, client workload and election timeout for a node."""
+    return node.lab_defaults if isinstance(node, HostedProgram) else Defaults()

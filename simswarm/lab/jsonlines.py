@@ -1,4 +1,4 @@
-"""Defines the JSON lines between the lab and a user's Raft member that runs as its own process.
+"""Defines the JSON lines protocol between the lab and a member that runs as a subprocess.
 
     lab ──> {"given": "Timeout", "now": 250, "name": "election"}
         <── [{"send": "m2", "data": "aGk="}, {"timer": "election", "after": 300}]
@@ -17,13 +17,13 @@ from msgspec import Meta, Struct
 from simswarm.hunt.register_commands import Output
 from simswarm.lab.vocabulary import (
     LOG,
-    Answer,
     Effect,
     Input,
     Message,
     NotLeader,
     PeerLost,
     Request,
+    Response,
     Save,
     Saved,
     Send,
@@ -39,8 +39,8 @@ Count = Annotated[int, Meta(ge=0, le=_LARGEST)]
 Name = Annotated[str, Meta(max_length=200)]
 
 
-class Prompt(Struct):
-    """A line from the lab: a boot or an input."""
+class NodeRequest(Struct):
+    """A JSON request to a node's subprocess: either a start command or an input event."""
 
     boot: str = ""
     members: tuple[str, ...] = ()
@@ -58,8 +58,10 @@ class Prompt(Struct):
 
 
 class ViewUpdate(Struct, forbid_unknown_fields=True):
-    """The Raft state that a member reports for checking (its view). The member's log is the first
-    `keep` entries of its previous view, followed by `log`."""
+    """An incremental update of the Raft state that a member reports for checking.
+
+    The member's log is the first `keep` entries of its previous view, followed by `log`.
+    """
 
     term: Count
     leads: bool
@@ -69,8 +71,8 @@ class ViewUpdate(Struct, forbid_unknown_fields=True):
     keep: Count = 0
 
 
-class Item(Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """One element of a reply: an effect, a view or an error."""
+class ReplyItem(Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """An element of a subprocess's JSON response: an effect, a Raft state update or an error."""
 
     send: Name | None = None
     data: bytes | None = None
@@ -88,12 +90,12 @@ class Item(Struct, forbid_unknown_fields=True, omit_defaults=True):
     error: str | None = None
 
 
-decode_prompt = msgspec.json.Decoder(Prompt).decode
-decode_reply = msgspec.json.Decoder(list[Item]).decode
+decode_prompt = msgspec.json.Decoder(NodeRequest).decode
+decode_reply = msgspec.json.Decoder(list[ReplyItem]).decode
 
 
 def encode_boot(setup: Setup) -> bytes:
-    """Return the line that boots a member."""
+    """Serialize the JSON request that tells a subprocess to start its node."""
     return msgspec.json.encode(
         {
             "boot": setup.name,
@@ -106,17 +108,17 @@ def encode_boot(setup: Setup) -> bytes:
     )
 
 
-def encode_input(given: Input, now: int) -> bytes:
-    """Return the line for one input."""
-    fields = {"given": type(given).__name__, "now": now, **msgspec.structs.asdict(given)}
-    if type(given) is Request:
-        command, names = given.command, ("client", "number", "op", "key", "input", "expected")
+def encode_input(node_input: Input, now: int) -> bytes:
+    """Serialize a node input as a JSON message."""
+    fields = {"given": type(node_input).__name__, "now": now, **msgspec.structs.asdict(node_input)}
+    if type(node_input) is Request:
+        command, names = node_input.command, ("client", "number", "op", "key", "input", "expected")
         fields |= {"given": "Ask", "command": {name: getattr(command, name) for name in names}}
     return msgspec.json.encode(fields)
 
 
-def input_of(prompt: Prompt) -> Input:
-    """Return the input that `encode_input` has written."""
+def parse_input(prompt: NodeRequest) -> Input:
+    """Convert a line written by `encode_input` back into a node input."""
     match prompt.given:
         case "Message":
             return Message(prompt.source, prompt.data)
@@ -134,33 +136,33 @@ def input_of(prompt: Prompt) -> Input:
             return Stop()
 
 
-def item_of(effect: object) -> Item:
-    """Return the item for an effect.
+def effect_to_item(effect: object) -> ReplyItem:
+    """Convert an effect into an element of a JSON reply.
 
     Raises:
-        TypeError: it is not an effect, or its data isn't bytes.
+        TypeError: The object is not an effect, or its data isn't bytes.
     """
     match effect:
         case Send(to, bytes(data), durable):
-            return Item(send=to, data=data, durable=bool(durable))
+            return ReplyItem(send=to, data=data, durable=bool(durable))
         case Timer(name, after):
-            return Item(timer=name, after=int(after))
+            return ReplyItem(timer=name, after=int(after))
         case Save(records, replace, file) if all(isinstance(record, bytes) for record in records):
-            return Item(save=records, replace=bool(replace), file=file)
-        case Answer(id, output, durable):
-            return Item(answer=id, output=output, durable=bool(durable))
+            return ReplyItem(save=records, replace=bool(replace), file=file)
+        case Response(id, output, durable):
+            return ReplyItem(answer=id, output=output, durable=bool(durable))
         case NotLeader(id, leader):
-            return Item(elsewhere=id, leader=leader)
+            return ReplyItem(elsewhere=id, leader=leader)
         case _:
-            rule = "step returns a list of the lab's effects, whose data is bytes"
+            rule = "step() must return a list of lab effects whose data is bytes"
             raise TypeError(f"{rule}; found {effect!r:.200}")
 
 
-def effect_of(item: Item) -> Effect:
-    """Return the effect that an item stands for.
+def item_to_effect(item: ReplyItem) -> Effect:
+    """Convert an element of a JSON reply into an effect.
 
     Raises:
-        ValueError: it lacks the fields of any effect.
+        ValueError: The item doesn't have the required fields of any effect.
     """
     if item.send is not None and item.data is not None:
         return Send(item.send, item.data, item.durable)
@@ -169,7 +171,10 @@ def effect_of(item: Item) -> Effect:
     if item.save is not None:
         return Save(item.save, item.replace, item.file)
     if item.answer is not None:
-        return Answer(item.answer, item.output, item.durable)
+        return Response(item.answer, item.output, item.durable)
     if item.elsewhere is not None:
         return NotLeader(item.elsewhere, item.leader or "")
-    raise ValueError("expected send and data, timer and after, save, answer, elsewhere, or view")
+    raise ValueError(
+        "expected a reply item with the keys "
+        "send and data, timer and after, save, answer, elsewhere, or view"
+    )

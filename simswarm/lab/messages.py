@@ -1,4 +1,4 @@
-"""Puts messages of unknown formats into words, for reports and pages."""
+"""Formats the messages of a node under test for reports, without knowing their encoding."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from typing import Any
 import msgspec
 
 MAX_TEXT = 160
-"""Characters of a message's description."""
+"""The maximum length of a message's description, in characters."""
 MAX_ITEMS = 9
-"""Size up to which a dict or set is shown."""
+"""The maximum number of items of a dict or set that reports show."""
 MAX_BYTES = 1 << 20
 HEADERS = (0, 4, 8, 2)
-"""Usual sizes of the length in front of a message, in bytes."""
+"""Common sizes of a message's length prefix, in bytes."""
 _short_repr = reprlib.Repr()
 _short_repr.maxdict = _short_repr.maxset = MAX_ITEMS
 _short_repr.maxstring = 16
@@ -27,13 +27,16 @@ short_repr = _short_repr.repr
 
 
 def describe_message(data: bytes) -> str:
-    """Describe a message by its fields if it is a JSON object, else by its bytes."""
+    """Format a message for a report: as fields if it is a JSON object, otherwise as raw bytes."""
     return _describe_fields(data, json.loads) or repr(data[:MAX_TEXT])
 
 
 def describe_packet(data: bytes) -> str:
-    """Describe a dictionary in JSON, MessagePack or pickle by its fields, also behind a length or
-    compressed, and anything else by its bytes. The bytes must come from trusted code."""
+    """Format a packet by its fields if it can be decoded, and otherwise as raw bytes.
+
+    Dictionaries in JSON, MessagePack and pickle are recognized, even if they are length-prefixed or
+    compressed. The bytes must come from trusted code.
+    """
     for header in HEADERS:
         body = data[header:]
         with suppress(zlib.error):
@@ -44,23 +47,23 @@ def describe_packet(data: bytes) -> str:
     return repr(data[:MAX_TEXT])
 
 
-def assignments(values: Mapping[str, str]) -> str:
-    """Return `name=value` for each item."""
+def format_assignments(values: Mapping[str, str]) -> str:
+    """Format a mapping as `name=value` pairs."""
     return " ".join(f"{name}={value}" for name, value in values.items())
 
 
 class _DataUnpickler(pickle.Unpickler):
-    """Reads a pickle without calling the code that it names."""
+    """An unpickler that never imports or calls the classes that a pickle refers to."""
 
     def find_class(self, module: str, name: str) -> Any:
         # protocol 2 writes bytes as one of these calls
         if (module, name) in (("_codecs", "encode"), ("__builtin__", "bytes")):
             return lambda text="", encoding="": text.encode("latin-1")
-        return type(name, (_Instance,), {})
+        return type(name, (_PickledObjectPlaceholder,), {})
 
 
-class _Instance(dict[str, Any]):
-    """An object in a pickle, as the name of its class and its attributes."""
+class _PickledObjectPlaceholder(dict[str, Any]):
+    """A placeholder for a pickled object, with its class name and attributes."""
 
     def __setstate__(self, attributes: dict[str, Any]) -> None:
         self.update({"kind": type(self).__name__, **attributes})
@@ -75,7 +78,7 @@ def _describe_fields(data: bytes, decode: Callable[[bytes], Any]) -> str:
         if isinstance(fields := decode(data), dict):
             kind = fields.pop("kind", None) or fields.pop("type", "")
             values = {name: _describe_field(value) for name, value in fields.items()}
-            return f"{kind} {assignments(values)}".strip()
+            return f"{kind} {format_assignments(values)}".strip()
     return ""
 
 

@@ -1,6 +1,6 @@
-"""Generates fault plans for users' nodes: those of `simswarm hunt`, adapted to another cluster.
+"""Generates random fault plans, adapted to the cluster size and timeouts of a user's Raft.
 
-Not here: the random choice of faults (`hunt/raft/draw.py`).
+The faults are chosen at random in `hunt/raft/draw.py`.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from simswarm.hunt.planfile import in_words, read
+from simswarm.hunt.planfile import format_fault, read
 from simswarm.hunt.raft.chooser import PlanChooser
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import (
     ANY,
     BadClock,
@@ -37,7 +37,7 @@ from simswarm.hunt.raft.plan import (
 )
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
-from simswarm.lab.sequences import SEQUENCES, SEQUENCES_FOR_ONE
+from simswarm.lab.sequences import SEQUENCES, SINGLE_MEMBER_SEQUENCES
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
@@ -46,9 +46,9 @@ MIXED_PLANS = 4
 """Number of seeds with a random mix of faults after each round of `SEQUENCES`."""
 ELECTION_TICKS = 4
 BUSY_CLIENTS, COMMANDS_PER_TIMEOUT = 6, 40
-"""The clients of a run with many commands, and their usual commands in one election timeout."""
-CALM_TIMEOUTS = 2
-"""Election timeouts before each further round of faults in such a run."""
+"""The number of clients in a high-load run, and their typical throughput per election timeout."""
+FAULT_FREE_TIMEOUTS = 2
+"""The pause between two rounds of faults in a long run, in election timeouts."""
 TIMEOUT_RANGE = (2 * ELECTION_TICKS, 60_000)
 """The lowest and highest value of `max_election_timeout`, in milliseconds."""
 FAULTS = (
@@ -60,72 +60,77 @@ _TIMES = frozenset(("at", "span", "down", "latency", "jitter", "slow", "step", "
 
 
 class PlanOptions(NamedTuple):
-    """Settings of generated plans."""
+    """The settings for generating fault plans, such as the cluster size and the fault model."""
 
     members: int = 3
     profile: str = "swarm"
     max_election_timeout: int = MAX_ELECTION_TIMEOUT
-    """Milliseconds."""
+    """The node's longest election timeout, in milliseconds."""
     stable_leader: bool = False
-    """True if a leader must also stay while isolated members keep campaigning: Raft needs more than
-    its paper's section 5 for that (PreVote, CheckQuorum)."""
+    """True if the leader must not be disrupted by isolated members that keep starting elections.
+    Raft needs PreVote or CheckQuorum for that.
+    """
     assumes: Assumes = Assumes()
     clients: Clients = Clients()
 
 
-def plan_for_seed(seed: int, options: PlanOptions) -> Plan:
-    """Return the plan that belongs to a seed."""
-    return tailored(_draw(seed, options), options)
+def generate_plan_for_seed(seed: int, options: PlanOptions) -> Plan:
+    """Generate a fault plan deterministically from a random seed."""
+    return apply_options(_draw_plan(seed, options), options)
 
 
-def tailored(plan: Plan, options: PlanOptions) -> Plan:
-    """Adapt a plan to the user's assumptions and clients."""
+def apply_options(plan: Plan, options: PlanOptions) -> Plan:
+    """Restrict a fault plan to the user's fault model and client workload settings."""
     if options.clients.commands:
-        plan = _busy(plan, options.clients.commands, options)
+        plan = _extend_workload(plan, options.clients.commands, options)
     return options.assumes.restrict(options.clients.restrict(plan))
 
 
-def _busy(plan: Plan, commands: int, options: PlanOptions) -> Plan:
-    """Let clients send about this many commands, during the faults of several plans in a row."""
+def _extend_workload(plan: Plan, commands: int, options: PlanOptions) -> Plan:
+    """Extend a fault plan with more faults, until clients send about `commands` commands."""
     timeout, entropy = plan.max_election_timeout, Entropy(plan.seed, "/rounds")
     length = max(plan.fault_phase, timeout + timeout * commands // COMMANDS_PER_TIMEOUT)
-    faults, start = list(plan.faults), plan.fault_phase + CALM_TIMEOUTS * timeout
+    faults, start = list(plan.faults), plan.fault_phase + FAULT_FREE_TIMEOUTS * timeout
     while start < length:
-        later = postponed(_draw(entropy.integer(0, 1 << 32), options), start)
+        later = postpone_faults(_draw_plan(entropy.integer(0, 1 << 32), options), start)
         # a member that loses its disk never returns, and a majority must remain
-        faults += [one for one in later.faults if getattr(one, "lose", "") != "disk"]
-        start = later.fault_phase + CALM_TIMEOUTS * timeout
+        faults += [fault for fault in later.faults if getattr(fault, "lose", "") != "disk"]
+        start = later.fault_phase + FAULT_FREE_TIMEOUTS * timeout
     return replace(
         plan,
-        faults=tuple(sorted((one for one in faults if one.at < length), key=attrgetter("at"))),
+        faults=tuple(
+            sorted((fault for fault in faults if fault.at < length), key=attrgetter("at"))
+        ),
         fault_phase=length,
         clients=BUSY_CLIENTS,
         keys=3,
-        # clients spend most of their time waiting for answers
+        # clients spend most of their time waiting for responses
         think=min(max(1, BUSY_CLIENTS * length // (4 * commands)), timeout),
     )
 
 
-def _draw(seed: int, options: PlanOptions) -> Plan:
-    plan = fit(plan_of(seed, options.profile), options)
-    sequences = SEQUENCES if options.members > 1 else SEQUENCES_FOR_ONE
+def _draw_plan(seed: int, options: PlanOptions) -> Plan:
+    plan = fit(generate_plan(seed, options.profile), options)
+    sequences = SEQUENCES if options.members > 1 else SINGLE_MEMBER_SEQUENCES
     turn = seed % (len(sequences) + MIXED_PLANS)
     if options.profile != "swarm":
-        return _with_core_in_turn(plan, seed)
+        return _choose_healed_members(plan, seed)
     if turn >= len(sequences):
         return plan
     return sequences[turn](PlanChooser(Entropy(seed, "/lab").integer, plan))
 
 
-def _with_core_in_turn(plan: Plan, seed: int) -> Plan:
-    """Heal only a majority for every second seed, and the next majority each time. Then a few seeds
-    in a row are sure to find a group that depends on one member."""
+def _choose_healed_members(plan: Plan, seed: int) -> Plan:
+    """Choose the members to heal: all for odd seeds, and a rotating majority for even seeds.
+
+    A few consecutive seeds therefore expose any single point of failure.
+    """
     turn, heals_all = divmod(seed, 2)
     return replace(plan, core=0 if heals_all else plan.majority, core_first=turn % plan.members)
 
 
-def postponed(plan: Plan, delay: int) -> Plan:
-    """Return the plan with at least one client, and its faults later by `delay` milliseconds."""
+def postpone_faults(plan: Plan, delay: int) -> Plan:
+    """Return the plan with its faults delayed by `delay` milliseconds, and at least one client."""
     return replace(
         plan,
         clients=max(1, plan.clients),
@@ -134,23 +139,26 @@ def postponed(plan: Plan, delay: int) -> Plan:
     )
 
 
-def without_faults(plan: Plan) -> Plan:
-    """Return a plan in which the same group and clients have only to begin their work."""
+def remove_faults(plan: Plan) -> Plan:
+    """Return a fault-free plan with the same members and clients."""
     return replace(plan, faults=(), fault_phase=0, network="perfect", core=0, stable=False)
 
 
 def fit(plan: Plan, options: PlanOptions) -> Plan:
-    """Adapt a plan to these options: scale its times with the election timeout, move faults on
-    missing members to others, and drop faults that only simswarm's own Raft supports."""
+    """Adapt a plan to the node's cluster size and election timeout.
+
+    Times are scaled, faults on nonexistent members are reassigned, and faults that only simswarm's
+    own Raft supports are dropped.
+    """
     members = options.members
     lowest, highest = TIMEOUT_RANGE
     if not lowest <= options.max_election_timeout <= highest:
-        rule = f"the longest election timeout is from {lowest} to {highest:,} ms"
+        rule = f"the maximum election timeout must be between {lowest} and {highest:,} ms"
         raise InvalidSpec(f"lab: {rule}, found {options.max_election_timeout}")
     known = tuple(f"m{number}" for number in range(1, members + 1))
     others = {name: known[raft_id(name) % members] for name in plan.machines[members:]}
     scale = options.max_election_timeout, plan.max_election_timeout
-    fitted = [_fitted(fault, others, scale, members) for fault in plan.faults]
+    fitted = [_adapt_fault(fault, others, scale, members) for fault in plan.faults]
     outside = "cut" if plan.outside == "deaf" and not options.stable_leader else plan.outside
     return _with_election_timeout(
         Plan(
@@ -176,61 +184,70 @@ def fit(plan: Plan, options: PlanOptions) -> Plan:
 
 
 def _with_election_timeout(plan: Plan, max_election_timeout: int) -> Plan:
-    """Return the plan with this longest election timeout, in milliseconds, rounded up to whole
-    ticks."""
+    """Set a plan's longest election timeout, in milliseconds, rounding up to full ticks."""
     tick = ceil(max_election_timeout / (2 * ELECTION_TICKS))
     return replace(plan, tick=tick, election_ticks=ELECTION_TICKS, pre_vote=False)
 
 
-def _fitted(
-    fault: Fault, others: dict[str, str], scale: tuple[int, int], members: int
+def _adapt_fault(
+    fault: Fault, name_mapping: dict[str, str], time_scale: tuple[int, int], member_count: int
 ) -> Fault | None:
-    """Adapt a fault: replace missing members (`others`: old → new name), and scale its times by
-    the fraction `scale`. None: the lab lacks this fault, or it would have no effect."""
+    """Return a copy of a fault with its node names remapped and its times scaled.
+
+    Return None if the lab doesn't support the fault, or if it would have no effect.
+    """
     if not isinstance(fault, FAULTS):
         return None
     changes: dict[str, Any] = {}
     for field in msgspec.structs.fields(fault):
         value = getattr(fault, field.name)
         if field.name in _TIMES:
-            changes[field.name] = value * scale[0] // scale[1]
+            changes[field.name] = value * time_scale[0] // time_scale[1]
         elif isinstance(value, str):
-            changes[field.name] = others.get(value, value)
+            changes[field.name] = name_mapping.get(value, value)
         elif isinstance(value, tuple):
-            changes[field.name] = _renamed(value, others, {})
+            changes[field.name] = _rename_members(value, name_mapping, {})
     if isinstance(fault, Link):
         changes["drop"] = ()
     elif isinstance(fault, Replay):
         changes["message"] = ANY
     elif isinstance(fault, Isolate):
-        changes["company"] = min(fault.company, members - 1)
+        changes["company"] = min(fault.company, member_count - 1)
     moved: Fault = replace(fault, **changes)
     return None if isinstance(moved, Partition) and not all(moved.groups) else moved
 
 
-def _renamed(names: tuple[Any, ...], others: dict[str, str], used: dict[str, None]) -> Any:
-    """Replace names in nested tuples, and keep each name once."""
+def _rename_members(
+    names: tuple[Any, ...], name_mapping: dict[str, str], used_names: dict[str, None]
+) -> Any:
+    """Apply `name_mapping` to the node names in nested tuples, and drop duplicate names."""
     kept: list[Any] = []
     for name in names:
         if isinstance(name, tuple):
-            kept.append(_renamed(name, others, used))
+            kept.append(_rename_members(name, name_mapping, used_names))
         elif not isinstance(name, str):
             kept.append(name)
-        elif (found := others.get(name, name)) not in used:
-            used[found] = None
-            kept.append(found)
+        elif (new_name := name_mapping.get(name, name)) not in used_names:
+            used_names[new_name] = None
+            kept.append(new_name)
     return tuple(kept)
 
 
 def read_plan(source: str | Path) -> Plan:
-    """Read a plan from a scenario with `x-hunt`: a file, or its text, which may be indented.
+    """Read a plan from a scenario with an `x-hunt` section, such as the one in a regression test.
+
+    Args:
+        source: The path of a scenario file, or the scenario's YAML, which may be indented.
+
+    Returns:
+        A plan that can be passed to `run_plan`.
 
     Raises:
-        ScenarioErrors: the scenario is wrong; every error has its line and column.
-        InvalidSpec: it has a fault that only simswarm's own Raft supports.
+        ScenarioErrors: The scenario is invalid. Each error has a line and column.
+        InvalidSpec: The scenario has a fault that only simswarm's own Raft supports.
     """
     plan = read(dedent(source) if isinstance(source, str) else source).plan
     for fault in plan.faults:
         if not isinstance(fault, FAULTS):
-            raise InvalidSpec(f"lab: only simswarm's own Raft supports {in_words(fault, plan)}")
+            raise InvalidSpec(f"lab: only simswarm's own Raft supports {format_fault(fault, plan)}")
     return plan

@@ -1,4 +1,4 @@
-"""Lets a program in any language be a member in the lab.
+"""Runs a program written in any language as a cluster member, in a subprocess.
 
 Starting a process at every boot would take longer than the run itself, so a boot is a message.
 
@@ -6,7 +6,7 @@ Invariants:
     I1. Members never share a process, and a member that restarts gets another process than it had.
         So a variable that outlives a boot doesn't make up for a missing `Save`.
 
-Not here: the protocol (`jsonlines.py`), limits of time and memory (`child.py`).
+The protocol is defined in `jsonlines.py`, and time and memory limits are enforced in `child.py`.
 """
 
 from __future__ import annotations
@@ -19,50 +19,61 @@ from typing import Self
 
 import msgspec
 
-from simswarm.hunt.raft.found import InvariantViolated
+from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab import jsonlines
 from simswarm.lab.child import LIMITS, ChildProcess
 from simswarm.lab.vocabulary import Effect, Input, Setup, View
 from simswarm.swarm.base.errors import InvalidSpec
 
 MAX_OUTPUT = 128 << 20
-"""Bytes of the lab's memory that the replies of one boot may take, roughly."""
+"""The approximate memory limit for a member's replies between two boots, in bytes."""
 _ITEM_BYTES, _ENTRY_BYTES = 300, 8
 _SPARE = ""
-"""In place of a member's name: the process that the next boot gets."""
+"""The key of the idle process that the next boot will reuse."""
 
 
 def program(command: str | os.PathLike[str], *arguments: str | os.PathLike[str]) -> Program:
-    """Return a stand-in for a node's class whose members are processes of this program.
+    """Create a node factory that runs each member as a subprocess speaking JSON lines.
 
-    The program runs with your rights; `simswarm lab grade` isolates programs of others.
+    The program is not sandboxed. Use `simswarm lab grade` for untrusted programs.
+
+    Args:
+        command: The executable, as a path or a name on `PATH`.
+        *arguments: Its command-line arguments.
+
+    Returns:
+        An object that `hunt` and `run_plan` accept in place of a node class. Use it as a context
+        manager to terminate its processes.
 
     Raises:
-        InvalidSpec: there is no such executable, or the system isn't POSIX.
+        InvalidSpec: The executable doesn't exist, or the operating system isn't POSIX.
     """
     words = [os.fspath(word) for word in (command, *arguments)]
     if os.name != "posix":
-        raise InvalidSpec("lab: programs as members need Linux or macOS; on Windows use WSL")
+        raise InvalidSpec("lab: external programs require Linux or macOS; on Windows, use WSL")
     if shutil.which(words[0]) is None:
-        hint = "arguments are separate, as in lab.program('node', 'raft.js')"
-        raise InvalidSpec(f"lab: {words[0]!r} is no executable file; {hint}")
+        hint = "pass each argument separately, as in lab.program('node', 'raft.js')"
+        raise InvalidSpec(f"lab: {words[0]!r} is not an executable file; {hint}")
     env = os.environ | {"PYTHONHASHSEED": "0"}  # or each process of Python orders sets differently
     return Program(words, f"lab.program({', '.join(map(repr, words))})", env)
 
 
 class Program:
-    """The processes of one program. They end with `close`, a `with` block, or this object."""
+    """A node factory that runs each node in a subprocess from a pool.
+
+    The subprocesses are terminated by `close`, or when the factory is garbage collected.
+    """
 
     def __init__(
         self, command: Sequence[str], name: str, env: Mapping[str, str] | None = None
     ) -> None:
         self._command, self._name, self._env = command, name, env
         self._processes: dict[str, ChildProcess] = {}
-        weakref.finalize(self, _close_all, self._processes)
+        weakref.finalize(self, _close_processes, self._processes)
 
     @property
     def lab_files(self) -> Sequence[str]:
-        """The words of the command, any of which may name an input file."""
+        """The executable and its arguments, any of which may be the path of an input file."""
         return self._command
 
     def __call__(self, setup: Setup) -> ProgramNode:
@@ -85,34 +96,37 @@ class Program:
         self.close()
 
     def close(self) -> None:
-        """End all processes; a later run starts new ones."""
-        _close_all(self._processes)
+        """Terminate all subprocesses. A later test run starts new subprocesses."""
+        _close_processes(self._processes)
 
 
-def _close_all(processes: dict[str, ChildProcess]) -> None:
+def _close_processes(processes: dict[str, ChildProcess]) -> None:
     while processes:
         processes.popitem()[1].close()
 
 
 class ProgramNode:
-    """One boot of a member in a process."""
+    """A proxy that forwards a node's inputs to a subprocess. It is replaced on every restart."""
 
     def __init__(self, process: ChildProcess, setup: Setup) -> None:
         self._process = process
         self._view: View | None = None
         self._output_bytes = 0
-        if self._exchange(jsonlines.encode_boot(setup)):
-            raise InvariantViolated("valid replies", "a boot has no effects; they belong to Start")
+        if self._exchange_line(jsonlines.encode_boot(setup)):
+            raise InvariantViolated(
+                "valid replies",
+                "the reply to the boot message must be []; return effects after the Start input",
+            )
 
     def step(self, given: Input, now: int) -> list[Effect]:
-        return self._exchange(jsonlines.encode_input(given, now))
+        return self._exchange_line(jsonlines.encode_input(given, now))
 
     def view(self) -> View | None:
         return self._view
 
-    def _exchange(self, line: bytes) -> list[Effect]:
+    def _exchange_line(self, line: bytes) -> list[Effect]:
         try:
-            effects, error = self._parse(self._process.exchange(line))
+            effects, error = self._parse_reply(self._process.exchange(line))
         except BaseException:
             self._process.close()  # its next line might belong to this input
             raise
@@ -120,32 +134,36 @@ class ProgramNode:
             raise InvariantViolated("no exception", error[:1000])
         return effects
 
-    def _parse(self, reply: bytes) -> tuple[list[Effect], str | None]:
-        """Take the view from a reply, and return its effects and the error that it reports."""
+    def _parse_reply(self, reply: bytes) -> tuple[list[Effect], str | None]:
+        """Apply a reply's view updates, and return its effects and its error message, if any."""
         effects = []
         self._output_bytes += len(reply)
         try:
             for item in jsonlines.decode_reply(reply):
                 self._output_bytes += _ITEM_BYTES
                 if self._output_bytes > MAX_OUTPUT:
-                    message = f"its replies since its boot take more than {MAX_OUTPUT >> 20} MiB"
+                    message = (
+                        f"the program's total output since boot exceeds {MAX_OUTPUT >> 20} MiB"
+                    )
                     raise InvariantViolated(LIMITS, message)
                 if item.error is not None:
                     return [], item.error
                 if item.view is not None:
-                    self._update(item.view)
+                    self._apply_view_update(item.view)
                 else:
-                    effects.append(jsonlines.effect_of(item))
+                    effects.append(jsonlines.item_to_effect(item))
         except (ValueError, RecursionError, msgspec.DecodeError) as error:
             found = reply.partition(b"\n")[0][:200].decode(errors="replace")
             message = f"{error!s:.200}, in the reply {found!r}; other output belongs on stderr"
             raise InvariantViolated("valid replies", message) from None
         return effects, None
 
-    def _update(self, update: jsonlines.ViewUpdate) -> None:
+    def _apply_view_update(self, update: jsonlines.ViewUpdate) -> None:
         log = list(self._view.log[: update.keep]) if self._view else []
         if len(log) < update.keep:
-            raise ValueError(f"keep is {update.keep}, but the last view had {len(log)} entries")
+            raise ValueError(
+                f"'keep' is {update.keep}, but the previous view had only {len(log)} entries"
+            )
         log += [(term, msgspec.json.encode(entry, order="sorted")) for term, entry in update.log]
         self._output_bytes += _ENTRY_BYTES * len(log)
         self._view = View(update.term, update.leads, log, update.committed, update.first)

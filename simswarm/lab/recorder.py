@@ -1,9 +1,9 @@
-"""Runs a plan once more and records every step of the user's nodes, for reports and pages.
+"""Replays a fault plan and records every step of the user's nodes, for failure reports.
 
 Invariants:
-    I1. Recording doesn't change the run: the digest is that of `play`.
+    I1. Recording doesn't change the run: the digest is that of `run_plan`.
 
-Not here: the text and the page that show the steps (`simswarm.report.viewer`).
+The recorded steps are rendered by `simswarm.report.viewer`.
 """
 
 from __future__ import annotations
@@ -25,14 +25,13 @@ from simswarm.lab.hosting import HostedNode
 from simswarm.lab.messages import (
     MAX_ITEMS,
     MAX_TEXT,
-    assignments,
     describe_message,
+    format_assignments,
     short_repr,
 )
 from simswarm.lab.registers import Registers
-from simswarm.lab.run import LabTrial, Subject
+from simswarm.lab.run import LabTrial, NodeUnderTest
 from simswarm.lab.vocabulary import (
-    Answer,
     Effect,
     Input,
     MakeNode,
@@ -41,6 +40,7 @@ from simswarm.lab.vocabulary import (
     NotLeader,
     PeerLost,
     Request,
+    Response,
     Save,
     Saved,
     Send,
@@ -51,7 +51,7 @@ from simswarm.lab.vocabulary import (
     Timer,
     View,
 )
-from simswarm.report.viewer import DOWN, NodeState, Sent, Step
+from simswarm.report.viewer import DOWN, NodeState, SentMessage, Step
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.report.viewer.raft_trace import describe_fault
 from simswarm.swarm.base import effects
@@ -66,14 +66,14 @@ MAX_LINES = 20
 
 
 def record(
-    subject: Subject, plan: Plan, meanwhile: Callable[[], None] | None = None
+    node_under_test: NodeUnderTest, plan: Plan, periodic_callback: Callable[[], None] | None = None
 ) -> tuple[Outcome, Transcript]:
-    """Run a plan like `Subject.play`, and return its outcome with the steps of its nodes."""
-    trial = _RecordedTrial(subject, plan)
-    trial.watch.meanwhile = meanwhile
-    outcome = trial.outcome(keep_trace=True)
+    """Run a fault plan, and return its outcome together with a transcript of the nodes' steps."""
+    trial = _RecordedTrial(node_under_test, plan)
+    trial.watch.periodic_callback = periodic_callback
+    outcome = trial.run_plan(keep_trace=True)
     final = {name: member.summary() for name, member in trial.members.items()}
-    wrong = trial.mark_answer(outcome.wrong_answer) if outcome.wrong_answer else None
+    wrong = trial.mark_response(outcome.wrong_response) if outcome.wrong_response else None
     first = max(0, (len(trial.steps) if wrong is None else wrong + 1) - MAX_STEPS)
     stopped = [step for member in trial.members.values() for step in member.expiries.values()]
     highlights = [step - first for step in stopped if step >= first][:MAX_ITEMS]
@@ -81,7 +81,7 @@ def record(
     return outcome, Transcript(trial.steps[first:], final, highlights, violation)
 
 
-class _RecordedAnswer(NamedTuple):
+class _RecordedResponse(NamedTuple):
     step: int
     command: Command
     output: object
@@ -89,16 +89,17 @@ class _RecordedAnswer(NamedTuple):
 
 
 class _RecordedTrial(LabTrial):
-    """A run whose nodes report their steps. It observes its world for the faults between them."""
+    """A run that records each step of its nodes, and the faults between the steps."""
 
-    def __init__(self, subject: Subject, plan: Plan) -> None:
+    def __init__(self, subject: NodeUnderTest, plan: Plan) -> None:
         super().__init__(subject, plan)
         self.steps: list[Step] = []
-        self.answers: list[_RecordedAnswer] = []
+        self.responses: list[_RecordedResponse] = []
         self.members: dict[str, _RecordedNode] = {}
         self.messages: dict[int, tuple[int, bytes]] = {}
-        """Number and data of each message, by the identity of its data: equal heartbeats are
-        different messages, and a duplicate is the same one."""
+        """The number and payload of each message, keyed by the payload's `id`. Equal heartbeats
+        thus count as different messages, but a network duplicate doesn't.
+        """
         self._is_healing = False
         self.world.observers.append(self)
 
@@ -108,17 +109,17 @@ class _RecordedTrial(LabTrial):
     def add(self, node: str, text: str, **fields: Any) -> None:
         self.steps.append(Step(self.world.now, node, text, **fields))
 
-    def amend(self, **fields: Any) -> None:
+    def update_last_step(self, **fields: Any) -> None:
         self.steps[-1] = dataclasses.replace(self.steps[-1], **fields)
 
-    def mark_answer(self, operation: Operation) -> int | None:
-        """Mark the answer to a read or compare-and-set, and return the position of its step."""
+    def mark_response(self, operation: Operation) -> int | None:
+        """Highlight the step that responded to a client operation; return its index, or None."""
         wanted = operation.client, operation.op, operation.key, operation.output
-        for number, command, output, text in reversed(self.answers):
+        for number, command, output, text in reversed(self.responses):
             step = self.steps[number]
             in_time = operation.start <= step.t <= (operation.end or 0)
             if in_time and (command.client, command.op, command.key, output) == wanted:
-                marked = step.text.replace(text, f"{text} <== this answer shows the violation", 1)
+                marked = step.text.replace(text, f"{text} <== this response shows the violation", 1)
                 self.steps[number] = dataclasses.replace(step, text=marked)
                 return number
         return None
@@ -152,7 +153,7 @@ class _RecordedTrial(LabTrial):
 
 
 class _RecordedNode:
-    """One boot of a user's node."""
+    """A wrapper that records the inputs, effects and state changes of a user's node."""
 
     def __init__(self, make: MakeNode, setup: Setup, trial: _RecordedTrial) -> None:
         self._name, self._trial = setup.name, trial
@@ -173,7 +174,7 @@ class _RecordedNode:
         self._record_input(given)
         requested = list(self._node.step(given, now) or ())
         details = self._record_effects(requested)
-        before, self._variables = self._variables, _variables(self._node)
+        before, self._variables = self._variables, _collect_variables(self._node)
         view = self.view() if self.view else None
         # in a new term, a vote that is kept matters as much as one that changes
         is_new_term = view and self._state and view.term != self._state.term
@@ -183,25 +184,25 @@ class _RecordedNode:
             if before.get(name) != value or (is_new_term and "vot" in name.lower())
         }
         if shown:
-            details.append(f"now {assignments(shown)}")
+            details.append(f"now {format_assignments(shown)}")
         if isinstance(given, Timeout) and not requested:
             text = f"{self._trial.steps[-1].text}, without any effect"
-            self._trial.amend(text=text, notable=True)
+            self._trial.update_last_step(text=text, notable=True)
         self._record_view(view)
-        self._trial.amend(details=tuple(details))
+        self._trial.update_last_step(details=tuple(details))
         return requested
 
     def summary(self) -> list[str]:
         lines = [f"timer {name!r} {state}" for name, state in self._timers.items()][:MAX_ITEMS]
-        return [*lines, assignments(self._variables)] if self._variables else lines
+        return [*lines, format_assignments(self._variables)] if self._variables else lines
 
     def _describe_boot(self, setup: Setup) -> str:
-        return f"boots, records on its disk: {sum(map(len, setup.files.values()))}"
+        return f"boots; records found on disk: {sum(map(len, setup.files.values()))}"
 
     def _record_view(self, view: View | None) -> None:
-        if view is not None and (state := self._state_of(view)) != self._state:
+        if view is not None and (state := self._build_node_state(view)) != self._state:
             self._state = state
-            self._trial.amend(state=state)
+            self._trial.update_last_step(state=state)
 
     def _record_input(self, given: Input) -> None:
         trial, member = self._trial, self._name
@@ -209,9 +210,9 @@ class _RecordedNode:
         match given:
             case Message(_, data):
                 number, _ = trial.messages.get(id(data), (None, b""))
-                trial.add(member, self._describe(data), received=number)
+                trial.add(member, self._describe_payload(data), received=number)
             case PeerLost(peer):
-                trial.add(member, f"its connection with {peer} breaks")
+                trial.add(member, f"loses its connection to {peer}")
             case Timeout(name):
                 self.expiries[name] = len(trial.steps)
                 role = f", as {self._state.role}," if self._state else ""
@@ -231,8 +232,8 @@ class _RecordedNode:
                 pass  # part of the boot
 
     def _record_effects(self, requested: list[Effect]) -> list[str]:
-        """Add messages and answers to the step, and describe the other effects."""
-        trial, details, sent, answers = self._trial, [], [], []
+        """Add messages and responses to the step, and describe the other effects."""
+        trial, details, sent, responses = self._trial, [], [], []
         for position, effect in enumerate(requested):
             match effect:
                 case Send(to, bytes(data), durable):
@@ -240,17 +241,16 @@ class _RecordedNode:
                     if copy:  # all empty bytes are one object
                         trial.messages[id(copy)] = number, copy
                         requested[position] = replace(effect, data=copy)
-                    text = self._describe(data) + self._durability_note(durable)
-                    sent.append(Sent(number if copy else -1, to, text))
-                case Answer(request, output, durable):
+                    text = self._describe_payload(data) + self._format_durability_note(durable)
+                    sent.append(SentMessage(number if copy else -1, to, text))
+                case Response(request, output, durable):
                     command, asked = self._requests.get(request, (None, "an unknown request"))
-                    text = (
-                        f"answers {output!r:.{MAX_TEXT}} to {asked}{self._durability_note(durable)}"
-                    )
-                    answers.append(text)
+                    text = f"answers {output!r:.{MAX_TEXT}} to {asked}"
+                    text += self._format_durability_note(durable)
+                    responses.append(text)
                     if command is not None:
                         number = len(trial.steps) - 1
-                        trial.answers.append(_RecordedAnswer(number, command, output, text))
+                        trial.responses.append(_RecordedResponse(number, command, output, text))
                 case Save():
                     self.saves += 1
                     details.append(f"begins save {self.saves}")
@@ -261,24 +261,26 @@ class _RecordedNode:
                 case NotLeader():
                     details.append("refuses: not the leader")
         step = trial.steps[-1]
-        text = "; ".join([step.text, *answers])
-        trial.amend(text=text, sent=tuple(sent), notable=step.notable or bool(answers))
+        text = "; ".join([step.text, *responses])
+        trial.update_last_step(text=text, sent=tuple(sent), notable=step.notable or bool(responses))
         return details
 
-    def _durability_note(self, durable: bool) -> str:
+    def _format_durability_note(self, durable: bool) -> str:
         if self.durable == self.saves:
             return ""
         return f" ({'waits' if durable else 'does not wait'} for save {self.saves})"
 
-    def _state_of(self, view: View) -> NodeState:
-        # a view doesn't tell candidates from followers, but most nodes have a variable for it
+    def _build_node_state(self, view: View) -> NodeState:
+        # Views don't identify candidates, but most nodes have a variable for their role.
         words = (value.lower() for value in self._variables.values())
         is_candidate = any("candidate" in value for value in words)
-        role = "leader" if view.leads else "candidate" if is_candidate else "follower"
+        role = "candidate" if is_candidate else "follower"
+        if view.leads:
+            role = "leader"
         log = tuple(term for term, _ in view.log)
         return NodeState(role, view.term, log, view.committed, view.first - 1)
 
-    def _describe(self, data: bytes) -> str:
+    def _describe_payload(self, data: bytes) -> str:
         try:
             text = str(getattr(self._node, "describe", describe_message)(data))
         except Exception as error:  # a mistake in `describe` must not change the verdict
@@ -287,7 +289,7 @@ class _RecordedNode:
 
 
 class _RecordedProgram(_RecordedNode):
-    """One boot of a program. Its steps show its log, and not the work of its operating system."""
+    """A recorder for a `lab.Process`, which shows its log and omits operating system activity."""
 
     _node: HostedNode
 
@@ -302,20 +304,21 @@ class _RecordedProgram(_RecordedNode):
         finally:
             lines = self._node.log_lines
             log = [f"log: {line:.{2 * MAX_TEXT}}" for line in lines[:MAX_LINES]]
-            log += [f"and {len(lines) - MAX_LINES} more lines"] * (len(lines) > MAX_LINES)
-            trial.amend(details=tuple(log), notable=trial.steps[-1].notable or bool(log))
+            if len(lines) > MAX_LINES:
+                log.append(f"and {len(lines) - MAX_LINES} more lines")
+            trial.update_last_step(details=tuple(log), notable=trial.steps[-1].notable or bool(log))
         self._record_effects(requested)
         self.durable = self.saves
         log += ["refuses a command" for effect in requested if isinstance(effect, NotLeader)]
         sent = tuple(message for message in trial.steps[-1].sent if message.text)
-        trial.amend(sent=sent, details=tuple(log))
+        trial.update_last_step(sent=sent, details=tuple(log))
         self._record_view(self.view() if self.view else None)
         step = trial.steps[-1]
         has_effect = step.sent or step.state or step.notable or step.details
         if not has_effect and (not step.text or isinstance(given, Timeout | Saved)):
             trial.steps.pop()
-        elif isinstance(given, Message) and not self._describe(given.data):
-            trial.amend(text=f"wakes{step.text}", received=None)
+        elif isinstance(given, Message) and not self._describe_payload(given.data):
+            trial.update_last_step(text=f"wakes{step.text}", received=None)
         return requested
 
     def summary(self) -> list[str]:
@@ -324,7 +327,7 @@ class _RecordedProgram(_RecordedNode):
     def _describe_boot(self, setup: Setup) -> str:
         return "starts"
 
-    def _durability_note(self, durable: bool) -> str:
+    def _format_durability_note(self, durable: bool) -> str:
         return ""
 
 
@@ -334,19 +337,19 @@ def _describe_command(command: Command) -> str:
     return f"client {command.client}'s {command.op} {command.key}{value}{expected}"
 
 
-def _variables(node: object, depth: int = 1) -> dict[str, str]:
-    """Return the small public attributes of a node, and of the user's objects that it holds."""
-    found: dict[str, str] = {}
+def _collect_variables(node: object, depth: int = 1) -> dict[str, str]:
+    """Collect the small public attributes of a node and its nested user-defined objects."""
+    variables: dict[str, str] = {}
     for name, value in getattr(node, "__dict__", {}).items():
         if name.startswith("_"):
             continue
         if isinstance(value, Enum):
-            found[name] = value.name
+            variables[name] = value.name
         elif isinstance(value, int | str | None):
-            found[name] = reprlib.repr(value)
+            variables[name] = reprlib.repr(value)
         elif isinstance(value, set | dict) and len(value) <= MAX_ITEMS:
-            found[name] = short_repr(value)
+            variables[name] = short_repr(value)
         elif depth and not isinstance(value, Random | Registers):
-            inner = _variables(value, depth - 1)
-            found |= {f"{name}.{part}": text for part, text in inner.items()}
-    return found
+            inner = _collect_variables(value, depth - 1)
+            variables |= {f"{name}.{part}": text for part, text in inner.items()}
+    return variables

@@ -1,6 +1,6 @@
-"""The second phase of a run in the lab: the healed members (the core) must serve the clients.
+"""Checks liveness after fault injection: the healed nodes must serve client requests again.
 
-    1   every register is read, before anything overwrites it; one is appended to
+    1   every register is read, before anything overwrites it; one register is appended to
     2   one register is written, and one is compared and set
     3   these two are read
     4   with views: every member of the core commits all of this
@@ -9,8 +9,7 @@ Invariants:
     I1. Every limit and pause is a multiple of the node's election timeout or of the clients' pace.
         TCP's own time to recover and the delays of the plan's faults can only lengthen a limit.
 
-Not here: the clients (`clients.py`), the recovery of simswarm's own Raft
-(`hunt/raft/recovery.py`).
+The clients are implemented in `clients.py`. simswarm's own Raft uses `hunt/raft/recovery.py`.
 """
 
 from __future__ import annotations
@@ -18,25 +17,25 @@ from __future__ import annotations
 from collections.abc import Callable, Reversible
 from functools import partial
 
-from simswarm.hunt.raft.found import InvariantViolated
 from simswarm.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY
-from simswarm.lab.clients import LabClients, Order
+from simswarm.hunt.raft.violations import InvariantViolated
+from simswarm.lab.clients import LabClients, QueuedCommand
 from simswarm.lab.hosting import Group
-from simswarm.lab.watching import ViewChecker
+from simswarm.lab.view_checks import ViewChecker
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 
 PROGRESS, CATCH_UP = LIVENESS = ("progress", "members catch up")
 LINGERING_TIMEOUTS = 15
-"""Election timeouts for which writes and messages that a fault has slowed may still be late."""
+"""The number of election timeouts for which a fault's delays may outlast the fault."""
 QUIET_TIMEOUTS = 3
-"""Election timeouts without commands, in which heartbeats can tell followers the commit index."""
-LOOKS_PER_TIMEOUT = 4
+"""The number of idle election timeouts in which heartbeats can propagate the commit index."""
+POLLS_PER_TIMEOUT = 4
 
 
 class LabRecovery:
-    """The recovery of one run; it begins when the core has been healed."""
+    """The recovery phase of a run, in which the healed majority must serve clients again."""
 
     def __init__(
         self, clients: LabClients, views: ViewChecker, core: tuple[str, ...], group: Group | None
@@ -56,62 +55,70 @@ class LabRecovery:
         self._committed_before = views.counters["commits"]
 
     def serve_clients(self) -> None:
-        """Let the clients read every register and use every operation.
+        """Check that the recovered cluster can read every key and execute every type of operation.
 
         Raises:
-            InvariantViolated: a command isn't answered in time.
+            InvariantViolated: A command got no response in time.
         """
-        self._serve([self._order(APPEND), *(Order(READ, key) for key in self._keys)])
-        changes = [self._order(WRITE), self._order(CAS)]
-        self._serve(changes)
-        self._serve([Order(READ, key) for key in dict.fromkeys(order.key for order in changes)])
+        self._execute_commands(
+            [self._choose_command(APPEND), *(QueuedCommand(READ, key) for key in self._keys)]
+        )
+        changes = [self._choose_command(WRITE), self._choose_command(CAS)]
+        self._execute_commands(changes)
+        self._execute_commands(
+            [QueuedCommand(READ, key) for key in dict.fromkeys(command.key for command in changes)]
+        )
 
     def catch_up(self) -> None:
-        """Wait until the views of the core show that the clients' commands are committed.
+        """Wait until every healed node reports that the clients' commands are committed.
 
         Raises:
-            InvariantViolated: they don't in time.
+            InvariantViolated: A member didn't catch up in time.
         """
         views, until = self._views, self._world.now + self._limit
         while self._world.now < until:
             index = max(views.counters["commits"], self._committed_before + 1)
-            if self._wait(partial(self._has_committed, index), QUIET_TIMEOUTS * self._timeout):
+            if self._wait_until(
+                partial(self._has_committed, index), QUIET_TIMEOUTS * self._timeout
+            ):
                 return
             # a new leader may commit the entries that it found only with a new one behind them
-            self._serve([self._order(WRITE)])
+            self._execute_commands([self._choose_command(WRITE)])
         if views.counters["commits"] == self._committed_before:
-            message = "writes were answered, but no view shows a commit index above "
+            message = "writes were acknowledged, but no view shows a commit index above "
             raise InvariantViolated("views show commits", f"{message}{self._committed_before}")
-        levels = ", ".join(f"{name} {views.committed_of(name)}" for name in self._core)
-        message = f"members still differ {self._since_healing()}: they have committed {levels}"
+        levels = ", ".join(f"{name} {views.get_commit_index(name)}" for name in self._core)
+        message = f"commit indexes still differ {self._describe_elapsed_time()}: {levels}"
         raise InvariantViolated(CATCH_UP, message)
 
-    def _order(self, op: str) -> Order:
-        """Return an order for a random register; another change if clients don't use this one."""
+    def _choose_command(self, op: str) -> QueuedCommand:
+        """Return an `op` command for a random key, or a write or append if `op` is disabled."""
         if (ops := self._clients.plan.ops) and op not in ops:
             op = WRITE if WRITE in ops else APPEND
-        return Order(op, self._entropy.choice(self._keys))
+        return QueuedCommand(op, self._entropy.choice(self._keys))
 
-    def _serve(self, orders: list[Order]) -> None:
-        """Give orders to the clients in a random sequence, and wait for all answers."""
+    def _execute_commands(self, commands: list[QueuedCommand]) -> None:
+        """Queue commands for the clients in random order, and wait for all responses."""
         clients = self._clients
         clients.refusals.clear()
         self._failed_requests.clear()
-        self._entropy.shuffle(orders)
-        clients.orders.extend(orders)
+        self._entropy.shuffle(commands)
+        clients.queue.extend(commands)
         longest_turn = 2 * clients.plan.think * MILLISECOND + self._timeout
-        if self._wait(lambda: clients.are_served, self._limit + len(orders) * longest_turn):
+        if self._wait_until(
+            lambda: clients.are_all_commands_finished, self._limit + len(commands) * longest_turn
+        ):
             return
-        waiting = [Order(command.op, command.key) for command, _ in clients.open.values()]
-        op, key = (waiting or clients.orders)[0]
-        raise InvariantViolated(PROGRESS, self._explain_stall(f"a client's {op} of {key}"))
+        waiting = [QueuedCommand(command.op, command.key) for command, _ in clients.open.values()]
+        operation, key = (waiting or clients.queue)[0]
+        raise InvariantViolated(PROGRESS, self._explain_stall(f"a client's {operation} of {key}"))
 
     def _explain_stall(self, command: str) -> str:
-        """Describe a command without a result, and how the members have last responded."""
+        """Describe a stalled client command and the nodes' last responses, for an error message."""
         failures = self._clients.refusals | self._failed_requests
         has_responses = self._failed_requests or all(name in failures for name in self._core)
-        problem = "hasn't succeeded" if has_responses else "isn't answered"
-        parts = [f"{command} still {problem} {self._since_healing()}"]
+        problem = "hasn't succeeded" if has_responses else "has no response"
+        parts = [f"{command} still {problem} {self._describe_elapsed_time()}"]
         members: dict[str, list[str]] = {}
         for name, failure in sorted(failures.items()):
             members.setdefault(failure, []).append(name)
@@ -121,17 +128,17 @@ class LabRecovery:
             parts.append(f"the program's last exception was {exception}")
         return "; ".join(parts)
 
-    def _wait(self, condition: Callable[[], bool], limit: Duration) -> bool:
-        """Run until a condition holds; return False if it doesn't within the limit."""
+    def _wait_until(self, condition: Callable[[], bool], limit: Duration) -> bool:
+        """Run the simulation until `condition` is true. Return False if the time limit expires."""
         world = self._world
         until = world.now + limit
         while not condition() and world.now < until:
-            world.run(world.now + self._timeout // LOOKS_PER_TIMEOUT)
+            world.run(world.now + self._timeout // POLLS_PER_TIMEOUT)
         return condition()
 
     def _has_committed(self, index: int) -> bool:
-        return all(self._views.committed_of(name) >= index for name in self._core)
+        return all(self._views.get_commit_index(name) >= index for name in self._core)
 
-    def _since_healing(self) -> str:
+    def _describe_elapsed_time(self) -> str:
         seconds = (self._world.now - self._healed_at) / SECOND
         return f"{seconds:.0f} s after the recovery of {', '.join(self._core)} began"

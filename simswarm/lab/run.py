@@ -1,19 +1,18 @@
-"""Runs one plan on a user's nodes, and returns its outcome.
+"""Runs one fault plan against a user's nodes, and checks the result.
 
-    phase A   clients work on registers, the plan's faults happen     `watching.py` looks
-    phase B   a connected core is healed, the rest stays bad          `recovery.py`
-    at last   the history is judged
+A run has three phases:
 
-Verdicts are those of our own hunts (`held`, `violated`, `not recoverable`, `unknown`), and
-`unchecked`: no answered read followed an acknowledged write although nothing was violated, the
-violation of an ignored invariant has ended the run, or a program has changed a shared variable.
-Only in the last case does the outcome have a message.
+1. Clients send commands while faults are injected. `view_checks.py` checks every step.
+2. A connected majority (the core) is healed, and must serve clients again (`recovery.py`).
+3. The client history is checked.
+
+The verdicts are those of `hunt/raft/run.py`, plus `unchecked`. A run is unchecked if no completed
+read followed an acknowledged write, if the violation of an ignored invariant ended it, or if a
+program modified a shared variable. Only in the last case does the outcome have a message.
 
 Invariants:
-    I1. Equal plans give equal outcomes, digests included, if equal inputs lead to equal effects.
-    I2. A run is `held` only if a write was acknowledged and its register was read afterwards.
-
-Not here: many runs (`search.py`), hunts of our own Raft (`hunt/raft/run.py`).
+    I1. For a deterministic node, equal plans give equal outcomes, including digests.
+    I2. A run passes only if a write was acknowledged and its register was read afterwards.
 """
 
 from __future__ import annotations
@@ -27,33 +26,37 @@ from typing import Literal, NamedTuple, get_args
 
 from simswarm.check.history import Operation
 from simswarm.hunt.raft.clients import check_linearizable
-from simswarm.hunt.raft.found import InvariantViolated
 from simswarm.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.raft.nemesis import Nemesis
 from simswarm.hunt.raft.plan import Plan
-from simswarm.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_stable
-from simswarm.hunt.raft.run import HELD, LOSSY, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
+from simswarm.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_leader_is_stable
+from simswarm.hunt.raft.run import LOSSY, NOT_RECOVERABLE, PASSED, UNKNOWN, Outcome, Trial
+from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.adapter import NO_EXCEPTION, NodeBooter
 from simswarm.lab.assumptions import require_choice
 from simswarm.lab.clients import LabClients
-from simswarm.lab.hangs import HANGS, watch_steps
-from simswarm.lab.hashseed import own_hash_seed, play_elsewhere
-from simswarm.lab.hosting import Group, Hosted, NodeKind, defaults_of
+from simswarm.lab.hangs import HANGS, detect_hangs
+from simswarm.lab.hashseed import get_current_hash_seed, run_in_subprocess
+from simswarm.lab.hosting import Group, HostedProgram, NodeKind, get_defaults
 from simswarm.lab.recovery import LIVENESS, LabRecovery
 from simswarm.lab.sharing import SharingChecker
+from simswarm.lab.view_checks import ENDLESS, LabInspector, ViewChecker
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
-from simswarm.lab.watching import ENDLESS, LabInspector, ViewChecker
-from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 
 Promises = Literal["all", "safety"]
-"""With `safety`, a group may stop answering after a fault, but must never answer wrongly."""
+"""The guarantees to check. With `safety`, a cluster may become unavailable after a fault, but must
+never return a wrong result.
+"""
 UNCHECKED = "unchecked"
-CLIENTS_TOLD_APART = 9
-"""Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
+MAX_DISTINGUISHABLE_CLIENTS = 9
+"""Values end in `CLIENT.NUMBER `, so no value is a substring of another as long as client ids have
+one digit.
+"""
 ONCE, KEPT, LINEARIZABLE = "exactly once", "nothing acknowledged is lost", "linearizable"
 UNSHARED = "members share no state"
 RULES_OF_VIEWS = (
@@ -67,8 +70,8 @@ INVARIANTS = (
 )
 
 
-class Subject(NamedTuple):
-    """A user's node, and the checks that apply to it."""
+class NodeUnderTest(NamedTuple):
+    """A user's node implementation, together with the settings that select which checks to run."""
 
     node: NodeKind
     promises: Promises = "all"
@@ -76,68 +79,73 @@ class Subject(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name of the node's class, or the call that has made the node."""
+        """The name of the node's class, or the call that created the node."""
         return getattr(self.node, "__qualname__", repr(self.node))
 
-    def play(self, plan: Plan, meanwhile: Callable[[], None] | None = None) -> Outcome:
-        """Run a plan. `meanwhile` is called now and then, and may end the run by an exception."""
+    def run(self, plan: Plan, periodic_callback: Callable[[], None] | None = None) -> Outcome:
+        """Run a fault plan against this node implementation, and return the outcome.
+
+        `periodic_callback` is called every few steps, and may raise an exception to abort the run.
+        """
         trial = LabTrial(self, plan)
-        trial.watch.meanwhile = meanwhile
-        return trial.outcome()
+        trial.watch.periodic_callback = periodic_callback
+        return trial.run_plan()
 
 
-def subject_of(node: NodeKind, promises: Promises, ignore: str | Collection[str]) -> Subject:
-    """Return a user's arguments as a subject.
+def build_node_under_test(
+    node: NodeKind, promises: Promises, ignore: str | Collection[str]
+) -> NodeUnderTest:
+    """Validate the user's arguments, and combine them into a `NodeUnderTest`.
 
     Raises:
-        InvalidSpec: there is no such promise or invariant.
+        InvalidSpec: `promises` is invalid, or `ignore` names an unknown invariant.
     """
     if promises not in get_args(Promises):
-        raise InvalidSpec(f"lab: promises is 'all' or 'safety', not {promises!r}")
+        raise InvalidSpec(f"lab: promises must be 'all' or 'safety', not {promises!r}")
     names = (ignore,) if isinstance(ignore, str) else tuple(ignore)
     for name in names:
         require_choice("an ignored invariant", name, INVARIANTS)
-    return Subject(node, promises, names)
+    return NodeUnderTest(node, promises, names)
 
 
-def judge(history: Sequence[Operation], clients: int, ignore: Collection[str] = ()) -> bool:
-    """True if a history is known to be right; False: the search took too long.
+def check_history(history: Sequence[Operation], clients: int, ignore: Collection[str] = ()) -> bool:
+    """Check a client history. Return True if it is valid, or False if the check was too expensive.
 
     Raises:
-        InvariantViolated: it is wrong.
+        InvariantViolated: The history violates an invariant.
     """
     for key in dict.fromkeys(operation.key for operation in history):
-        of_key = [one for one in history if one.key == key]
-        _fitting(of_key)
-        for invariant, check in ((ONCE, _once), (KEPT, _kept)):
-            if clients <= CLIENTS_TOLD_APART and invariant not in ignore:
+        of_key = [operation for operation in history if operation.key == key]
+        _check_output_types(of_key)
+        for invariant, check in ((ONCE, _check_exactly_once), (KEPT, _check_no_lost_writes)):
+            if clients <= MAX_DISTINGUISHABLE_CLIENTS and invariant not in ignore:
                 check(of_key)
     return LINEARIZABLE in ignore or check_linearizable(history)
 
 
-def _fitting(history: Sequence[Operation]) -> None:
-    for one in history:
-        if one.end is None:
+def _check_output_types(history: Sequence[Operation]) -> None:
+    for operation in history:
+        if operation.end is None:
             continue
-        if one.op == CAS and not isinstance(one.output, bool):
+        if operation.op == CAS and not isinstance(operation.output, bool):
             raise InvariantViolated(
                 "answers",
-                f"a cas is answered by true or false, not {one.output!r} "
-                f"(client {one.client}, new value {one.input[1]!r})",
-                one,
+                f"a cas must return True or False, not {operation.output!r} "
+                f"(client {operation.client}, new value {operation.input[1]!r})",
+                operation,
             )
-        if one.op == READ and not isinstance(one.output, str | None):
+        if operation.op == READ and not isinstance(operation.output, str | None):
             raise InvariantViolated(
                 "answers",
-                f"a read is answered by a text or None, not {one.output!r} "
-                f"(client {one.client} read {one.key})",
-                one,
+                f"a read must return a string or None, not {operation.output!r} "
+                f"(client {operation.client} read {operation.key})",
+                operation,
             )
 
 
-def _once(history: Sequence[Operation]) -> None:
-    pieces = [one for one in history if one.op == APPEND]
-    for read in _reads(history):
+def _check_exactly_once(history: Sequence[Operation]) -> None:
+    pieces = [operation for operation in history if operation.op == APPEND]
+    for read in _find_completed_reads(history):
         for piece in pieces:
             if (read.output or "").count(piece.input) > 1:
                 message = f"client {read.client} read {read.output!r}: the append of "
@@ -145,54 +153,69 @@ def _once(history: Sequence[Operation]) -> None:
                 raise InvariantViolated(ONCE, message, read)
 
 
-def _kept(history: Sequence[Operation]) -> None:
-    reads = _reads(history)
-    for done in history:
-        if done.op not in (APPEND, WRITE) or done.end is None:
+def _check_no_lost_writes(history: Sequence[Operation]) -> None:
+    reads = _find_completed_reads(history)
+    for acknowledged in history:
+        if acknowledged.op not in (APPEND, WRITE) or acknowledged.end is None:
             continue
-        starts = (other.start for other in history if _may_overwrite(other, done))
+        starts = (other.start for other in history if _may_overwrite(other, acknowledged))
         overwritten = min(starts, default=math.inf)
         for read in reads:
-            if read.start <= done.end or done.input in (read.output or ""):
+            if read.start <= acknowledged.end or acknowledged.input in (read.output or ""):
                 continue
             if read.end is not None and read.end < overwritten:
-                message = f"the {done.op} of {done.input!r} was acknowledged to client "
-                message += f"{done.client}, and is not in what was read later: {read.output!r}"
+                message = (
+                    f"the {acknowledged.op} of {acknowledged.input!r} was acknowledged to client "
+                )
+                message += (
+                    f"{acknowledged.client}, but is missing from a later read: {read.output!r}"
+                )
                 raise InvariantViolated(KEPT, message, read)
 
 
-def _may_overwrite(other: Operation, done: Operation) -> bool:
-    """True if another operation may take effect after one, and overwrite it."""
-    refused = other.op == CAS and other.end is not None and other.output is False
-    if other is done or other.op not in (WRITE, CAS) or refused:
+def _may_overwrite(other_operation: Operation, acknowledged_write: Operation) -> bool:
+    """Return True if `other_operation` may have overwritten the acknowledged write."""
+    refused = (
+        other_operation.op == CAS
+        and other_operation.end is not None
+        and other_operation.output is False
+    )
+    if other_operation is acknowledged_write or other_operation.op not in (WRITE, CAS) or refused:
         return False
-    return other.end is None or other.end >= done.start
+    return other_operation.end is None or other_operation.end >= acknowledged_write.start
 
 
-def _reads(history: Sequence[Operation]) -> list[Operation]:
-    return [one for one in history if one.op == READ and one.end is not None]
+def _find_completed_reads(history: Sequence[Operation]) -> list[Operation]:
+    return [
+        operation for operation in history if operation.op == READ and operation.end is not None
+    ]
 
 
-def _writes(history: Sequence[Operation]) -> list[Operation]:
-    return [one for one in history if one.op in (WRITE, APPEND) and one.end is not None]
+def _find_acknowledged_writes(history: Sequence[Operation]) -> list[Operation]:
+    return [
+        operation
+        for operation in history
+        if operation.op in (WRITE, APPEND) and operation.end is not None
+    ]
 
 
 def _has_read_after_write(history: Sequence[Operation]) -> bool:
     return any(
         read.key == write.key and write.end is not None and read.start >= write.end
-        for write in _writes(history)
-        for read in _reads(history)
+        for write in _find_acknowledged_writes(history)
+        for read in _find_completed_reads(history)
     )
 
 
 STEPS_PER_MILLISECOND, STEPS_PER_TIMEOUT = 3, 1_200
-"""A member's allowance over a long run, whichever is more: a slow node may still tick often, and a
-fast one has to. A usual node takes a hundredth of it."""
+"""The step budget per member; the larger of the two rates applies. A typical node uses about 1 % of
+it.
+"""
 STABLE_TIMEOUTS = 8
-"""Maximum election timeouts for which a leader must last."""
+"""The number of election timeouts for which a stable leader must stay in office."""
 
 
-def play(
+def run_plan(
     node: NodeKind,
     plan: Plan,
     *,
@@ -201,28 +224,34 @@ def play(
     ignore: str | Collection[str] = (),
     hash_seed: int | None = None,
 ) -> Outcome:
-    """Run a plan on a user's nodes.
+    """Run a single plan against a node implementation.
 
     Args:
-        node: Makes a member from a `Setup`: usually your class.
-        plan: Who takes part and what happens; `hunt` draws many.
-        keep_trace: Keep the records of faults, for a story.
-        promises: `safety` doesn't require that the group recovers from a fault.
-        ignore: Invariants that aren't checked.
-        hash_seed: The `PYTHONHASHSEED` of the run. If this process has another, a new one runs it.
+        node: A node class, a subclass of `Process`, or the result of `program` or `maelstrom`.
+        plan: The cluster settings and faults, from `read_plan`, `plans` or a `Finding`.
+        keep_trace: If True, keep the trace records in `Outcome.records`.
+        promises: `all`, or `safety` if the cluster needn't recover from faults.
+        ignore: The names of invariants that should not be checked.
+        hash_seed: The `PYTHONHASHSEED` to use. If it differs from that of the current process, the
+            plan runs in a subprocess.
+
+    Returns:
+        The outcome. A violation is reported there, and not raised.
 
     Raises:
-        InvalidSpec: the plan can't be played, or your node asks for what there is not.
+        InvalidSpec: An argument is invalid, or the node returns an invalid effect or view.
+        FailedPrecondition: `hash_seed` requires a subprocess, and the node can't run there.
     """
-    subject = subject_of(node, promises, ignore)
-    if hash_seed is None or hash_seed == own_hash_seed():
-        return LabTrial(subject, plan).outcome(keep_trace=keep_trace)
-    again = partial(play, node, plan, keep_trace=keep_trace, promises=promises, ignore=ignore)
-    return play_elsewhere(again, getattr(node, "__module__", ""), hash_seed)
+    subject = build_node_under_test(node, promises, ignore)
+    hash_seed = None if hash_seed is None else parse_seed(hash_seed, "hash_seed")
+    if hash_seed is None or hash_seed == get_current_hash_seed():
+        return LabTrial(subject, plan).run_plan(keep_trace=keep_trace)
+    again = partial(run_plan, node, plan, keep_trace=keep_trace, promises=promises, ignore=ignore)
+    return run_in_subprocess(again, getattr(node, "__module__", ""), hash_seed)
 
 
-def _step_limit(plan: Plan) -> int:
-    """Return the number of steps after which a run counts as endless."""
+def _compute_step_limit(plan: Plan) -> int:
+    """Return the number of simulation steps after which a run is considered non-terminating."""
     long_run = (
         plan.fault_phase + plan.longest_delay + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
     )
@@ -236,29 +265,29 @@ def _has_faults(plan: Plan) -> bool:
 
 
 class LabTrial(Trial):
-    """One run."""
+    """A single run of a plan against a user's nodes, with its clients, nemesis and checkers."""
 
     clients: LabClients
 
-    def __init__(self, subject: Subject, plan: Plan) -> None:
+    def __init__(self, subject: NodeUnderTest, plan: Plan) -> None:
         node, self._promises, self._ignore = subject
         plan.validate()
         if not plan.ops:
-            plan = defaults_of(node).clients.restrict(plan)
-        transport = "datagram" if isinstance(node, Hosted) else plan.transport
+            plan = get_defaults(node).clients.restrict(plan)
+        transport = "datagram" if isinstance(node, HostedProgram) else plan.transport
         super().__init__(plan, NodeBooter(self.boot, plan, transport).boot)
         self.group: Group | None = None
         self._make: MakeNode
-        if isinstance(node, Hosted):
+        if isinstance(node, HostedProgram):
             self.group = node.lab_group(self.world, plan)
             self._make = self.group.boot
         else:
             self._make = node
         self._is_stalled = False
-        """True if the group didn't recover, and hadn't promised to."""
+        """True if the cluster didn't recover, but was not required to."""
         self._writes_before_recovery = 0
         world = self.world
-        self.watch = ViewChecker(world, _step_limit(plan), self._ignore)
+        self.watch = ViewChecker(world, _compute_step_limit(plan), self._ignore)
         self.inspector = LabInspector(self.group)
         self.nemesis = Nemesis(world, plan, self.inspector)
         self._sharing = SharingChecker()
@@ -271,20 +300,20 @@ class LabTrial(Trial):
         self.clients = LabClients(world, plan, Entropy(plan.seed, "/clients"))
 
     def boot(self, setup: Setup) -> Node:
-        """Create a member."""
+        """Create the node instance for a cluster member that is starting or restarting."""
         return self._make(setup)
 
-    def outcome(self, *, keep_trace: bool = False) -> Outcome:
-        """Play the plan to its end, or to the first violation."""
-        outcome = super().outcome(keep_trace=keep_trace)
+    def run_plan(self, *, keep_trace: bool = False) -> Outcome:
+        """Run the plan to its end or to the first violation, and return the outcome."""
+        outcome = super().run_plan(keep_trace=keep_trace)
         if outcome.invariant in self._ignore:  # the run couldn't go on
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, invariant="", message="")
         if self.group is None:
             return outcome
         name = self.group.changed_variable
         if name and not outcome.violated and UNSHARED not in self._ignore:
-            message = f"the program has changed `{name}`, which all members share and no crash "
-            message += "resets; create it in main(), or import its module there"
+            message = f"the program modified `{name}`, which is shared by all members and survives "
+            message += "crashes; create the variable in main(), or import its module there"
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, message=message)
         if UNSHARED not in self._ignore:
             suspects = frozenset(self.group.suspect_variables)
@@ -292,65 +321,65 @@ class LabTrial(Trial):
         exceptions, shared = dict(self.group.exceptions), self.group.shared_packages
         return dataclasses.replace(outcome, exceptions=exceptions, shared_packages=shared)
 
-    def play(self) -> str:
-        """Run the phase with faults, then the recovery of a majority; return the verdict."""
-        running = self.group.running() if self.group else nullcontext()
-        with watch_steps(lambda: self.world.steps), running:
-            verdict = self._run()
-        if not self._judge():
+    def run_phases(self) -> str:
+        """Run the fault phase and the recovery phase, check the history, and return the verdict."""
+        running = self.group.manage_lifetime() if self.group else nullcontext()
+        with detect_hangs(lambda: self.world.steps), running:
+            verdict = self._run_faults_and_recovery()
+        if not self._check_history():
             return UNKNOWN
-        if verdict == HELD and not _has_read_after_write(self.clients.history):
+        if verdict == PASSED and not _has_read_after_write(self.clients.history):
             return UNCHECKED
         return verdict
 
-    def _run(self) -> str:
+    def _run_faults_and_recovery(self) -> str:
         plan = self.plan
         self.run_fault_phase()
-        self._writes_before_recovery = len(_writes(self.clients.history))
-        core = self.core()
+        self._writes_before_recovery = len(_find_acknowledged_writes(self.clients.history))
+        core = self.choose_core()
         self.heal(core)
         if not self.can_recover(core):
             return NOT_RECOVERABLE
         self.clients.reachable = core  # or a member that is cut off could serve in its place
         recovery = LabRecovery(self.clients, self.watch, core, self.group)
-        with self._unless_excused():
+        with self._allow_exempt_stalls():
             recovery.serve_clients()
             if self.watch.counters["views"]:
                 recovery.catch_up()
         if plan.stable and self._promises == "all" and "a stable leader" not in self._ignore:
             self.nemesis.drop_delayed_messages()
-            # without views nobody knows the leader
-            leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
-            check_stable(
+            # Without views, the leader is unknown.
+            leads = self._get_leader_and_term if self.watch.counters["views"] else lambda: ("", 0)
+            check_leader_is_stable(
                 self.world, leads, STABLE_TIMEOUTS * plan.max_election_timeout * MILLISECOND
             )
-        return HELD
+        return PASSED
 
     def heal(self, core: tuple[str, ...]) -> None:
-        """End the faults of the members that have to recover."""
+        """Remove all faults from the nodes in `core`, which are then required to recover."""
         self.nemesis.heal_core(core)
 
     @property
-    def _may_stall(self) -> bool:
+    def _is_stalling_allowed(self) -> bool:
         return self._promises == "safety" and _has_faults(self.plan)
 
     @contextmanager
-    def _unless_excused(self) -> Iterator[None]:
-        """Allow a stall if progress is ignored, or after a fault if only safety is promised."""
+    def _allow_exempt_stalls(self) -> Iterator[None]:
+        """Suppress liveness violations that the user's `ignore` or `promises` settings permit."""
         try:
             yield
         except InvariantViolated as violation:
             name = violation.invariant
             is_ignored = name in self._ignore and name in (*LIVENESS, "views show commits")
-            if not is_ignored and not (self._may_stall and name in LIVENESS):
+            if not is_ignored and not (self._is_stalling_allowed and name in LIVENESS):
                 raise
             self._is_stalled = True
 
-    def counters(self) -> dict[str, int]:
-        """Counts for `Outcome.counters`."""
+    def collect_counters(self) -> dict[str, int]:
+        """Return the statistics for `Outcome.counters`."""
         history, seen = self.clients.history, self.watch.counters
         shows_raft = seen["elections"] and seen["commits"]
-        must_replicate = self.plan.members > 1 and not self._may_stall
+        must_replicate = self.plan.members > 1 and not self._is_stalling_allowed
         return {
             **seen,
             **self.nemesis.fired,
@@ -361,13 +390,15 @@ class LabTrial(Trial):
             "writes before the recovery": self._writes_before_recovery,
             "unreplicated writes": self._sharing.unreplicated_writes if must_replicate else 0,
             "stalled runs": int(self._is_stalled),
-            "runs that served without a view": int(bool(_writes(history)) and not shows_raft),
+            "runs that served without a view": int(
+                bool(_find_acknowledged_writes(history)) and not shows_raft
+            ),
         }
 
-    def _judge(self) -> bool:
-        self.clients.give_up()
-        return judge(self.clients.history, self.plan.clients, self._ignore)
+    def _check_history(self) -> bool:
+        self.clients.abandon_pending()
+        return check_history(self.clients.history, self.plan.clients, self._ignore)
 
-    def _leads(self) -> tuple[str, int]:
-        name = self.inspector.leader(self.world)
-        return name, self.watch.term_of(name)
+    def _get_leader_and_term(self) -> tuple[str, int]:
+        name = self.inspector.find_leader(self.world)
+        return name, self.watch.get_term(name)

@@ -1,7 +1,7 @@
-"""Finds members that share memory or files, such as an attribute of their class.
+"""Detects nodes that bypass the network by sharing state, for example in a class attribute.
 
 A member can learn a value only from a client, from another member's message, or from its own disk.
-The check doesn't read messages or records: it supposes that each holds all that its author knew.
+The check doesn't parse messages or records; it assumes that they carry all of their author's data.
 It also counts writes that a member acknowledges before any other member can have confirmed them.
 
 Invariants:
@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 
-from simswarm.hunt.raft.found import InvariantViolated
 from simswarm.hunt.raft.kv_state_machine import (
     APPEND,
     WRITE,
     Done,
-    decode_answer,
-    entry_data,
+    decode_kv_response,
+    frame_to_entry_data,
 )
+from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.hunt.register_commands import decode_command
 from simswarm.swarm.base.effects import Call, Deliver, Effect, Input, Reply, Write
 from simswarm.swarm.base.trace import TraceRecord
@@ -28,68 +28,73 @@ from simswarm.worlds.sim.driver import Host
 
 
 class SharingChecker:
-    """Follows the values that each member may know, and compares them with its answers."""
+    """Detects shared state by checking that a member returns only values it could have received."""
 
     def __init__(self) -> None:
         self._bits: dict[str, int] = {}
-        """One bit for each value that a client has sent; a sum of bits is a set of values."""
+        """A distinct bit for each value that a client has sent, so that sets of values are
+        bitmasks.
+        """
         self._in_memory: defaultdict[str, int] = defaultdict(int)
         self._on_disk: defaultdict[str, int] = defaultdict(int)
-        self._ever: defaultdict[str, int] = defaultdict(int)
-        """The values of all boots of a member: its messages may arrive after it has crashed."""
+        self._ever_received: defaultdict[str, int] = defaultdict(int)
+        """The values that each member has had in any boot, since its messages may arrive after a
+        crash.
+        """
         self._confirmed: defaultdict[str, int] = defaultdict(int)
-        """The values that a member knew when it last heard from another one."""
+        """The values that each member had when it last received a message from another member."""
         self._writes: dict[int, int] = {}
         """The value of each write or append, by the id of its call."""
         self.unreplicated_writes = 0
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Forget the values that a member hasn't saved."""
+        """Reset the set of values that a restarted node can know to those it has saved to disk."""
         self._in_memory[host.name] = self._on_disk[host.name]
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Add the values of a step's input, and check its answers.
+        """Record the values that a node receives; check that it returns only known values.
 
         Raises:
-            InvariantViolated: an answer has a value that the member can't know.
+            InvariantViolated: A response has a value that the member can't have received.
         """
         name = host.name
         if isinstance(given, Deliver):
-            self._in_memory[name] |= self._ever[given.source]
+            self._in_memory[name] |= self._ever_received[given.source]
             if given.source != name:
                 self._confirmed[name] |= self._in_memory[name]
         elif isinstance(given, Call):
             self._on_call(name, given)
-        self._ever[name] |= self._in_memory[name]
+        self._ever_received[name] |= self._in_memory[name]
         for effect in effects:
             if isinstance(effect, Write):
                 self._on_disk[name] = self._in_memory[name]
             elif isinstance(effect, Reply):
-                self._check(name, effect)
+                self._check_reply(name, effect)
 
     def on_record(self, record: TraceRecord) -> None:
-        """Do nothing."""
+        """Ignore trace records."""
 
     def on_crash(self, host: Host) -> None:
-        """Do nothing."""
+        """Ignore crashes; a member's state is reset when it boots again."""
 
     def _on_call(self, name: str, call: Call) -> None:
-        command = decode_command(entry_data(call.frame))
+        command = decode_command(frame_to_entry_data(call.frame))
         if command.input:
             bit = self._bits.setdefault(command.input, 1 << len(self._bits))
             self._in_memory[name] |= bit
             if command.op in (WRITE, APPEND):
                 self._writes[call.id] = bit
 
-    def _check(self, name: str, reply: Reply) -> None:
-        answer, written = decode_answer(reply.frame), self._writes.pop(reply.call, 0)
-        if isinstance(answer, Done) and written & ~self._confirmed[name]:
+    def _check_reply(self, name: str, reply: Reply) -> None:
+        response, written = decode_kv_response(reply.frame), self._writes.pop(reply.call, 0)
+        if isinstance(response, Done) and written & ~self._confirmed[name]:
             self.unreplicated_writes += 1
-        match answer:
+        match response:
             case Done(str(output)):
                 # a register ends with the value of the last command that has changed it
                 last = sum(bit for value, bit in self._bits.items() if output.endswith(value))
                 if last and not last & self._in_memory[name]:
-                    message = f"{name} answers {output!r:.200}, which no request, message or saved "
-                    message += "record can have told it; look for state in a class, module or file"
+                    message = f"{name} returned {output!r:.200}, which it can't have received "
+                    message += "in a request, message or saved record; look for state that is "
+                    message += "shared through a class, module or file"
                     raise InvariantViolated("members share no state", message)

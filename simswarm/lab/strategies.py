@@ -1,4 +1,4 @@
-"""Offers fault plans as strategies of hypothesis."""
+"""Hypothesis strategies that generate fault plans for property-based tests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from simswarm.hunt.raft.draw import draw_plan
 from simswarm.hunt.raft.plan import Campaign, Plan
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
-from simswarm.lab.planning import PlanOptions, fit, tailored
+from simswarm.lab.planning import PlanOptions, apply_options, fit
 
 with needed_by("simswarm.lab.plans"):
     from hypothesis import strategies as st
@@ -33,7 +33,16 @@ def plans(
     assumes: Assumes | None = None,
     clients: Clients | None = None,
 ) -> st.SearchStrategy[Plan]:
-    """Return a hypothesis strategy for plans: `@given(lab.plans(members=3))`."""
+    """Return a Hypothesis strategy that generates plans, as in `@given(lab.plans(members=3))`.
+
+    Args:
+        members: The cluster size.
+        profile: The main kind of faults, as for `hunt`.
+        max_election_timeout: The node's longest election timeout, in milliseconds.
+        stable_leader: If True, isolated members that start elections must not depose the leader.
+        assumes: The fault model. By default, all kinds of faults are generated.
+        clients: The client workload. By default, clients use all operations.
+    """
     options = PlanOptions(
         members,
         profile,
@@ -48,7 +57,7 @@ def plans(
 @st.composite
 def _plans_with_faults(draw: st.DrawFn, profile: str, options: PlanOptions) -> Plan:
     for _ in range(MAX_DRAWS):
-        plan = tailored(fit(draw(hunt_plans(profile)), options), options)
+        plan = apply_options(fit(draw(hunt_plans(profile)), options), options)
         if any(not isinstance(fault, Campaign) for fault in plan.faults):
             break
     return plan

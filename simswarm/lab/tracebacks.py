@@ -11,31 +11,31 @@ from types import FrameType
 
 CALLERS = 3
 _LAB = os.path.dirname(__file__)
-_OWN_FOLDERS = tuple(
-    os.path.normpath(os.path.join(_LAB, folder))
-    for folder in (".", "grading", "process", "../hunt/raft", "../worlds/sim")
+_OWN_DIRECTORIES = tuple(
+    os.path.normpath(os.path.join(_LAB, directory))
+    for directory in (".", "grading", "process", "../hunt/raft", "../worlds/sim")
 )
 
 
 def describe_exception(error: BaseException) -> str:
-    """Return the exception's text and its innermost `CALLERS` stack frames outside the lab."""
-    what = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
-    return what + _describe_places(reversed(list(traceback.walk_tb(error.__traceback__))))
+    """Format an exception's message and its innermost stack frames in the user's code."""
+    summary = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
+    return summary + _format_frames(reversed(list(traceback.walk_tb(error.__traceback__))))
 
 
 def describe_callers() -> str:
-    """Return the innermost `CALLERS` frames of the stack outside the lab, in parentheses."""
-    return _describe_places(traceback.walk_stack(sys._getframe()))
+    """Format the innermost frames of the current call stack that are outside the test harness."""
+    return _format_frames(traceback.walk_stack(sys._getframe()))
 
 
-def _describe_places(frames: Iterable[tuple[FrameType, int]]) -> str:
+def _format_frames(frames: Iterable[tuple[FrameType, int]]) -> str:
     shown = [
         (frame, line)
         for frame, line in frames
-        if os.path.dirname(path := frame.f_code.co_filename) not in _OWN_FOLDERS
+        if os.path.dirname(path := frame.f_code.co_filename) not in _OWN_DIRECTORIES
         and not path.startswith("<frozen")
     ]
-    # the standard library's frames tell less than those of the user
+    # the standard library's frames are less informative than the user's
     shown = [(frame, line) for frame, line in shown if not is_standard_library(frame)] or shown
     places = [
         f"{os.path.basename(frame.f_code.co_filename)}, line {line}, in {frame.f_code.co_name}"
@@ -49,8 +49,8 @@ def is_standard_library(frame: FrameType) -> bool:
     return frame.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names
 
 
-def kind_of_exception(description: str) -> str:
-    """Return the class and the innermost place from a text of `describe_exception`."""
+def classify_exception(description: str) -> str:
+    """Extract the exception type and innermost location from a `describe_exception` string."""
     place = re.search(r" \(([^(),]+, line \d+), in ", description)
     name = re.split(r":| \(", description)[0]
     return f"{name} in {place[1]}" if place else name

@@ -1,4 +1,4 @@
-"""The inputs and effects of a user's node: messages, timers, saved records, clients' commands.
+"""The interface of a node under test: the inputs that it receives and the effects that it returns.
 
     given ──> YourNode.step(given, now) ──> [effect, …]
 
@@ -6,11 +6,11 @@
 member's own clock. A crash drops the object; its durable records are given to the next one.
 
 Invariants:
-    I1. `durable=True` holds a message or an answer until everything saved so far is on the disk,
-        and a crash drops it.
+    I1. `durable=True` delays a message or response until all earlier saves are on disk. A crash
+        before then discards it.
     I2. Equal inputs must lead to equal effects: the only source of randomness is `Setup.random`.
 
-Not here: the translation to the simulator's inputs and effects (`adapter.py`).
+`adapter.py` translates these types to and from the simulator's own inputs and effects.
 """
 
 from __future__ import annotations
@@ -27,17 +27,18 @@ LOG = "log"
 
 
 class Setup(NamedTuple):
-    """The data that a member has when it boots."""
+    """The configuration and disk contents that a node receives in its constructor at every boot."""
 
     name: str
+    """The member's name, such as `m1`."""
     members: tuple[str, ...]
     """The names of all members, its own included."""
     files: Mapping[str, tuple[bytes, ...]]
-    """File → its complete records. A record torn by a power loss is left out."""
+    """The complete records of each file, by file name. Records torn by a power loss are omitted."""
     random: Random
     """The only source of randomness that a node may use; it differs at every boot."""
     max_election_timeout: int
-    """Milliseconds: the longest election timeout that the lab allows for."""
+    """The longest election timeout that the node may use, in milliseconds."""
     seed: int = 0
     """The seed of `random`."""
 
@@ -52,45 +53,54 @@ class Setup(NamedTuple):
         return self.files.get(LOG, ())
 
 
-# ── what a node receives ─────────────────────────────────────────────────────────────────────
+# ── inputs ───────────────────────────────────────────────────────────────────────────────────
 
 
 class Start(Value, frozen=True):
-    """The first input of every boot."""
+    """The first input that a node receives after every boot."""
 
 
 class Message(Value, frozen=True):
     """A message from another member."""
 
     source: str
+    """The name of the sender."""
     data: bytes
+    """The payload that the sender passed to `Send`."""
 
 
 class PeerLost(Value, frozen=True):
-    """The connection with a member has broken, and messages in it may be lost. The next `Send`
-    opens a new one. Runs with datagrams have no connections."""
+    """A notification that the connection to another member broke.
+
+    Messages in flight may be lost. The next `Send` opens a new connection. This input doesn't occur
+    in runs that use datagrams.
+    """
 
     peer: str
+    """The name of the other member."""
 
 
 class Timeout(Value, frozen=True):
-    """A timer has expired."""
+    """A notification that a timer has expired."""
 
     name: str
+    """The name that was passed to `Timer`."""
 
 
 class Saved(Value, frozen=True):
-    """The first `count` saves since the node's start are durable."""
+    """A notification that `Save` effects have reached the disk."""
 
     count: int
+    """The number of `Save` effects since this boot that are durable, counted from the first."""
 
 
 class Request(Value, frozen=True):
-    """A client's command. Return `Answer` or `NotLeader` with its id, or neither."""
+    """A client request. Reply with `Response` or `NotLeader`, or let the client time out."""
 
     id: int
+    """The request's identifier, which the reply must repeat."""
     data: bytes
-    """The encoded command, for the log."""
+    """The serialized command, to be appended to the log unchanged."""
 
     @property
     def command(self) -> Command:
@@ -99,67 +109,81 @@ class Request(Value, frozen=True):
 
 
 class Stop(Value, frozen=True):
-    """Shut down cleanly."""
+    """An input event that asks the node to shut down gracefully."""
 
 
 Input = Start | Message | PeerLost | Timeout | Saved | Request | Stop
 
 
-# ── what a node asks for ─────────────────────────────────────────────────────────────────────
+# ── effects ──────────────────────────────────────────────────────────────────────────────────
 
 
 class Send(Value, frozen=True):
-    """Send bytes to a member. They may be lost, doubled, late, and overtake one another."""
+    """An effect that sends a message, which the network may lose, duplicate, delay or reorder."""
 
     to: str
+    """The name of the recipient."""
     data: bytes
+    """The payload."""
     durable: bool = False
-    """Only after everything saved so far is on the disk."""
+    """If True, the message is sent only after all earlier saves are on disk."""
 
 
 class Timer(Value, frozen=True):
-    """Start or restart a timer that expires after `after` milliseconds."""
+    """An effect that starts or restarts a timer. The node receives `Timeout` when it expires."""
 
     name: str
+    """The timer's name. A running timer with the same name is replaced."""
     after: int
+    """The delay in milliseconds."""
 
 
 class Save(Value, frozen=True):
-    """Append records to a file, or replace its content."""
+    """An effect that writes records to a file. The node receives `Saved` once they are durable."""
 
     records: tuple[bytes, ...]
+    """The records to write."""
     replace: bool = False
+    """If True, the records replace the file's contents; otherwise they are appended."""
     file: str = LOG
+    """The file's name, which is its key in `Setup.files` after a restart."""
 
 
-class Answer(Value, frozen=True):
-    """A client's command has taken effect."""
+class Response(Value, frozen=True):
+    """An effect that returns the result of an executed command to the client."""
 
     id: int
+    """The identifier of the `Request`."""
     output: Output
+    """A string or None for a read, a boolean for a compare-and-set, and otherwise None."""
     durable: bool = False
+    """If True, the response is sent only after all earlier saves are on disk."""
 
 
 class NotLeader(Value, frozen=True):
-    """Refuse the command, because another member leads (empty if it isn't known)."""
+    """An effect that refuses a request because this member is not the leader."""
 
     id: int
+    """The identifier of the `Request`."""
     leader: str = ""
+    """The name of the current leader, or an empty string if it is unknown."""
 
 
-Effect = Send | Timer | Save | Answer | NotLeader
+Effect = Send | Timer | Save | Response | NotLeader
 
 
 # ── nodes ────────────────────────────────────────────────────────────────────────────────────
 
 
 class View(NamedTuple):
-    """A node's state, which it may show so that the lab can check more (`watching.py`)."""
+    """A snapshot of a node's Raft state, which lets the lab check Raft's safety properties."""
 
     term: int
+    """The current term."""
     leads: bool
+    """True if the node considers itself the leader."""
     log: Sequence[tuple[int, Any]]
-    """Pairs of term and content; equal content must compare equal."""
+    """The log entries as `(term, content)` pairs. Contents are compared by equality."""
     committed: int
     """The index of the last committed entry."""
     first: int = 1
@@ -167,13 +191,24 @@ class View(NamedTuple):
 
 
 class Node(Protocol):
-    """A user's node. It may also have the methods `view() -> View`, for more checks, and
-    `describe(data: bytes) -> str`, which puts a message into words for reports."""
+    """The interface of a node under test.
+
+    Two more methods are optional: `view() -> View` enables the checks of Raft's safety properties,
+    and `describe(data: bytes) -> str` formats a message for reports.
+    """
 
     def step(self, given: Input, now: int) -> Sequence[Effect]:
-        """React to one input."""
+        """Process one input event, and return the resulting effects instead of performing I/O.
+
+        Args:
+            given: The input, such as a `Message`, `Timeout` or `Request`.
+            now: The member's monotonic clock, in milliseconds.
+
+        Returns:
+            The effects that the lab should perform, in order.
+        """
         ...
 
 
 MakeNode = Callable[[Setup], Node]
-"""Creates a member at each of its boots; usually the node's class."""
+"""A factory that creates a node at every boot; usually the node's class."""

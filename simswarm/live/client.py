@@ -1,4 +1,4 @@
-"""The client of a flow in a live run: it chooses a host, whose guest agent sends the request.
+"""Send the requests of a traffic flow in a live run, through the guest agent of a host.
 
     ingress, host   from outside the entry node, to its published port (`guest/outside.py`)
     vip, dnsrr      from a container on the service's network, by that container's resolver
@@ -22,9 +22,9 @@ from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.objects import TaskState
-from simswarm.worlds.live.guest.orders import RequestResult, SendRequest
+from simswarm.worlds.live.guest.commands import RequestResult, SendRequest
 from simswarm.worlds.live.guest.requests import LONGEST_DELAY, TOO_SLOW
-from simswarm.worlds.live.stand_in import messages
+from simswarm.worlds.live.stub import messages
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.requests import (
     ALL_DROPPED,
@@ -32,22 +32,22 @@ from simswarm.worlds.sim.traffic.requests import (
     NO_ENTRY,
     REFUSED,
     SERVER_ERROR,
-    Break,
+    BrokenConnection,
     Outcome,
     Request,
     Route,
 )
 
 NOT_MEASURED = "not measured"
-"""The error of a request that neither failed nor succeeded; `Outcome.cause` has the reason."""
+"""The error value for a request that couldn't be measured; see `Outcome.cause` for the reason."""
 
 
 class Entry(NamedTuple):
-    """The place from which a request is sent."""
+    """The origin of a request: a node, and optionally a container on that node."""
 
     node: str
     task: str = ""
-    """The id of the task whose container sends it; empty: it comes from outside the node."""
+    """The id of the sending task; empty if the request comes from outside the node."""
 
 
 class Upstream(NamedTuple):
@@ -59,7 +59,7 @@ class Upstream(NamedTuple):
 
 @dataclass(eq=False, repr=False)
 class LiveClient:
-    """The client of one flow."""
+    """The client that sends the requests of one traffic flow in a live run."""
 
     world: RealTimeWorld[Any]
     view: ClusterView
@@ -67,14 +67,15 @@ class LiveClient:
     flow: Flow
     entropy: Entropy
     find_upstream: Callable[[], Upstream]
-    on_break: Callable[[Break], None] | None
-    """None: each request has a new connection."""
+    on_break: Callable[[BrokenConnection], None] | None
+    """Callback for a broken persistent connection, or None if each request opens a new connection.
+    """
     balancer: Balancer | None = None
-    """None: the client knows which nodes are up."""
-    _kept: dict[tuple[str, Entry], None] = field(default_factory=dict)
-    """The service and the entry of each connection that is kept."""
+    """The external load balancer; if None, the client itself picks a node that is up."""
+    _persistent: dict[tuple[str, Entry], None] = field(default_factory=dict)
+    """The service and entry point of each persistent connection."""
     _losses: dict[str, int] = field(default_factory=dict)
-    """By node: the number of connections that were given up because it went down."""
+    """The number of connections that were dropped because a node went down, by node."""
 
     def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
         """Send a request, and report its outcome."""
@@ -84,27 +85,31 @@ class LiveClient:
             node = self.balancer.choose()
             entries = [Entry(node)] if node else []
         else:
-            entries = self.live_entries(request)
+            entries = self.list_entry_points(request)
         if entries:
-            self._send(request, self.entropy.choice(entries), on_outcome, self.on_break is not None)
+            self._send_request(
+                request, self.entropy.choice(entries), on_outcome, self.on_break is not None
+            )
         else:
             cause = NO_ENTRY if self.balancer is None else ALL_DROPPED
-            on_outcome(self._failure(Outcome(error=NO_ENTRY, cause=cause), request.service))
+            on_outcome(
+                self._add_failure_details(Outcome(error=NO_ENTRY, cause=cause), request.service)
+            )
 
     def probe(self, request: Request, entry: Entry, on_outcome: Callable[[Outcome], None]) -> None:
-        """Send a request from one entry, on a connection of its own."""
-        self._send(request, entry, on_outcome, False)
+        """Send a request from the given entry point, on a new connection."""
+        self._send_request(request, entry, on_outcome, False)
 
     def expect(self, request: Request) -> None:
-        """Let the load balancer in front begin to check the nodes for requests like this one."""
+        """Make the external load balancer start health checks of the nodes for this request."""
         if self.balancer is not None:
-            self.balancer.add(self._nodes(request))
+            self.balancer.add(self._get_candidate_nodes(request))
 
-    def misjudged_node(self, request: Request) -> str:
-        """Return a node that the load balancer has yet to drop or take back; empty if none."""
+    def find_stale_backend(self, request: Request) -> str:
+        """Return a node whose status in the load balancer is stale, or "" if there is none."""
         if self.balancer is None:
             return ""
-        return self.balancer.misjudged_node(partial(self.should_accept, request))
+        return self.balancer.find_stale_backend(partial(self.should_accept_connections, request))
 
     def check(
         self, request: Request, node: str, timeout: Duration, on_result: Callable[[bool], None]
@@ -116,77 +121,106 @@ class LiveClient:
                 on_result(not result.error)
 
         if request.port:
-            self._ask(node, SendRequest(self._address(node), request.port, timeout), report)
+            self._send_to_guest_agent(
+                node, SendRequest(self._get_host_address(node), request.port, timeout), report
+            )
         else:
             on_result(False)
 
     # ── entries ──────────────────────────────────────────────────────────────────────────────
 
-    def _nodes(self, request: Request) -> Sequence[str]:
+    def _get_candidate_nodes(self, request: Request) -> Sequence[str]:
         return self.view.nodes if request.nodes is None else request.nodes
 
     def _is_up(self, node: str) -> bool:
         host = self.world.hosts[node]
         return host.up and not host.paused and self.view.truth.is_up(node)
 
-    def live_entries(self, request: Request) -> list[Entry]:
-        """Return an entry for each node that is up and can send a request."""
-        nodes = list(filter(self._is_up, self._nodes(request)))
+    def list_entry_points(self, request: Request) -> list[Entry]:
+        """Return the entry points from which the request can be sent, on nodes that are up."""
+        nodes = list(filter(self._is_up, self._get_candidate_nodes(request)))
         if request.via in BY_PORT:
             return [Entry(node) for node in nodes]
-        senders = {entry.node: entry for _, entry in sorted(self._senders(request), reverse=True)}
+        senders = {
+            entry.node: entry
+            for _, entry in sorted(self._list_sending_containers(request), reverse=True)
+        }
         return [senders[node] for node in nodes if node in senders]
 
-    def _senders(self, request: Request) -> Iterator[tuple[tuple[bool, bool], Entry]]:
-        """Yield the containers that can send a request; those that will last longer rank first."""
+    def _list_sending_containers(
+        self, request: Request
+    ) -> Iterator[tuple[tuple[bool, bool], Entry]]:
+        """Yield the containers that can send a request, ranked by expected remaining lifetime."""
         known, source = self.view.committed.services_by_name, self.flow.source
         is_service = source in known and source not in self.view.nodes
-        called = self.view.committed.services_named(request.service, request.networks)
-        for one in self.view.truth.containers.values():
-            task = known[one.service].tasks.get(one.task) if one.service in known else None
-            if task is None or (is_service and one.service != source):
+        called = self.view.committed.resolve_dns_name(request.service, request.networks)
+        for container in self.view.truth.containers.values():
+            task = (
+                known[container.service].tasks.get(container.task)
+                if container.service in known
+                else None
+            )
+            if task is None or (is_service and container.service != source):
                 continue
             if any(network.network_id in request.networks for network in task.networks):
                 is_stopping = task.desired_state > TaskState.RUNNING
-                yield (is_stopping, one.service in called), Entry(one.node, one.task)
+                yield (
+                    (is_stopping, container.service in called),
+                    Entry(container.node, container.task),
+                )
 
-    def should_accept(self, request: Request, node: str) -> bool:
-        """True if a node should accept connections on a published port, by the containers."""
+    def should_accept_connections(self, request: Request, node: str) -> bool:
+        """Return True if a node should accept connections on the request's published port.
+
+        The answer is derived from the containers that are currently running.
+        """
         truth = self.view.truth
         if not request.port or not self._is_up(node) or node in truth.left:
             return False
         if request.via == "ingress":
-            return truth.answering[request.service] > 0
+            return truth.serving[request.service] > 0
         containers = truth.containers.values()
         return any(
-            one.listening and (one.service, one.node) == (request.service, node)
-            for one in containers
+            container.listening and (container.service, container.node) == (request.service, node)
+            for container in containers
         )
 
     def _drop_connections_of_lost_nodes(self) -> None:
-        """Drop the connections over nodes to which this client will send nothing more."""
+        """Drop the persistent connections through nodes that are down."""
         if self.on_break is None or self.balancer is not None:
             return
-        for service, entry in list(self._kept):
+        for service, entry in list(self._persistent):
             if entry.node in self.view.truth.down:
-                del self._kept[service, entry]
+                del self._persistent[service, entry]
                 self._losses[entry.node] = self._losses.get(entry.node, 0) + 1
-                self.on_break(Break(service, entry.node, Route(), f"{entry.node} went down"))
+                self.on_break(
+                    BrokenConnection(service, entry.node, Route(), f"{entry.node} went down")
+                )
 
     # ── one request ──────────────────────────────────────────────────────────────────────────
 
-    def _address(self, node: str) -> str:
-        assert self.world.fleet is not None, "only hosts send requests"
+    def _get_host_address(self, node: str) -> str:
+        assert self.world.fleet is not None, (
+            "sending requests requires nodes that run in Docker containers"
+        )
         return self.world.fleet.hosts[node].address
 
-    def _ask(
-        self, node: str, order: SendRequest, on_result: Callable[[RequestResult], None]
+    def _send_to_guest_agent(
+        self, node: str, command: SendRequest, on_result: Callable[[RequestResult], None]
     ) -> None:
-        assert self.world.fleet is not None, "only hosts send requests"
-        self.world.when_done(self.world.fleet.hosts[node].ask(order, RequestResult), on_result)
+        assert self.world.fleet is not None, (
+            "sending requests requires nodes that run in Docker containers"
+        )
+        self.world.add_result_callback(
+            self.world.fleet.hosts[node].ask(command, RequestResult), on_result
+        )
 
-    def _send(
-        self, request: Request, entry: Entry, on_outcome: Callable[[Outcome], None], keeps: bool
+    def _send_request(
+        self,
+        request: Request,
+        entry: Entry,
+        on_outcome: Callable[[Outcome], None],
+        is_persistent: bool,
     ) -> None:
         due = self.world.now
         if time.monotonic_ns() - due > LONGEST_DELAY:
@@ -198,77 +232,86 @@ class LiveClient:
             return
         upstream = self.find_upstream() if request.upstream else None
         key = (self.name, request.service, *entry, self._losses.get(entry.node, 0))
-        order = SendRequest(
-            request.dns_name if entry.task else self._address(entry.node),
+        command = SendRequest(
+            request.dns_name if entry.task else self._get_host_address(entry.node),
             request.port,
             self.flow.timeout,
-            self._head(request, upstream, keeps=keeps),
+            self._build_request_head(request, upstream, is_persistent=is_persistent),
             entry.task,
-            keep=repr(key) if keeps else "",
+            keep=repr(key) if is_persistent else "",
         )
 
         def on_result(result: RequestResult) -> None:
-            if keeps:
-                self._follow_connection(request, entry, result)
-            if reason := self._why_unmeasured(entry.node, due, result, upstream):
+            if is_persistent:
+                self._track_connection(request, entry, result)
+            if reason := self._find_unmeasured_reason(entry.node, due, result, upstream):
                 on_outcome(Outcome(entry.node, error=NOT_MEASURED, cause=reason))
             else:
-                on_outcome(self._outcome(request, entry, result))
+                on_outcome(self._build_outcome(request, entry, result))
 
-        self._ask(entry.node, order, on_result)
+        self._send_to_guest_agent(entry.node, command, on_result)
 
-    def _follow_connection(self, request: Request, entry: Entry, result: RequestResult) -> None:
-        assert self.on_break is not None, "it keeps connections"
+    def _track_connection(self, request: Request, entry: Entry, result: RequestResult) -> None:
+        assert self.on_break is not None, "tracking a connection requires an on_break callback"
         if result.broken and not result.unmeasured:
-            self.on_break(Break(request.service, entry.node, Route(), result.broken))
+            self.on_break(BrokenConnection(request.service, entry.node, Route(), result.broken))
         if result.is_kept:
-            self._kept[request.service, entry] = None
+            self._persistent[request.service, entry] = None
         else:
-            self._kept.pop((request.service, entry), None)
+            self._persistent.pop((request.service, entry), None)
 
-    def _why_unmeasured(
+    def _find_unmeasured_reason(
         self, node: str, due: Instant, result: RequestResult, upstream: Upstream | None
     ) -> str:
-        assert self.world.fleet is not None, "only hosts send requests"
-        sent = self.world.fleet.hosts[node].machine.clock.from_monotonic(result.sent)
+        assert self.world.fleet is not None, (
+            "sending requests requires nodes that run in Docker containers"
+        )
+        sent = self.world.fleet.hosts[node].machine.clock.convert_monotonic_time(result.sent)
         if sent - due > LONGEST_DELAY:
             return TOO_SLOW
         is_refused = HTTPStatus.BAD_REQUEST <= result.status < HTTPStatus.INTERNAL_SERVER_ERROR
         if upstream is not None and is_refused:
-            return f"the proxy answered with status {result.status}, so it may have no such route"
+            return f"the proxy responded with status {result.status}, so it may have no such route"
         return result.unmeasured
 
-    def _outcome(self, request: Request, entry: Entry, result: RequestResult) -> Outcome:
+    def _build_outcome(self, request: Request, entry: Entry, result: RequestResult) -> Outcome:
         route = Route(request.dns_name, address=result.address) if entry.task else Route()
         outcome = Outcome(entry.node, route, result.error, result.latency, age=result.age)
         if not result.error:
-            # Only the proxy knows which of a selector's services has answered.
+            # Only the proxy knows which of a selector's services has responded.
             callee = result.upstream or (request.upstream if self.flow.service is None else "")
             return outcome._replace(calls=(Outcome(callee=callee),))
         if result.error != SERVER_ERROR:
             cause = "" if self._is_up(entry.node) else f"{entry.node} is down"
-            return self._failure(outcome._replace(cause=cause), request.service)
+            return self._add_failure_details(outcome._replace(cause=cause), request.service)
         try:
             found = messages.Cause(**json.loads(result.cause))
         except (TypeError, ValueError):
-            cause = f"{request.service} answered with status {result.status}"
-            return self._failure(outcome._replace(cause=cause), request.service)
+            cause = f"{request.service} responded with status {result.status}"
+            return self._add_failure_details(outcome._replace(cause=cause), request.service)
         cause = found.detail or f"the call of {found.caller} to {found.callee}: {found.error}"
-        return self._failure(outcome._replace(cause=cause, caller=found.caller), found.callee)
+        return self._add_failure_details(
+            outcome._replace(cause=cause, caller=found.caller), found.callee
+        )
 
-    def _failure(self, outcome: Outcome, name: str) -> Outcome:
-        """Add the service that a failed request or call was for, and whether that is down."""
+    def _add_failure_details(self, outcome: Outcome, name: str) -> Outcome:
+        """Add to a failed request's outcome the target service and whether that service is down."""
         committed = self.view.committed
         if name not in committed.services_by_name:
-            name = next(iter(committed.services_named(name, None)), name)
-        is_down = name in committed.services_by_name and not self.view.truth.answering[name]
+            name = next(iter(committed.resolve_dns_name(name, None)), name)
+        is_down = name in committed.services_by_name and not self.view.truth.serving[name]
         return outcome._replace(callee=name, is_callee_down=is_down)
 
-    def _head(self, request: Request, upstream: Upstream | None, *, keeps: bool) -> str:
-        """Return the text of a request. Only the stand-in knows `size` and simswarm's headers."""
+    def _build_request_head(
+        self, request: Request, upstream: Upstream | None, *, is_persistent: bool
+    ) -> str:
+        """Build the request line and the headers of an HTTP request.
+
+        Only stub containers interpret `size` and simswarm's own headers.
+        """
         headers = {
             "host": request.service if upstream is None else upstream.service,
-            "connection": "keep-alive" if keeps else "close",
+            "connection": "keep-alive" if is_persistent else "close",
             messages.TIMEOUT: f"{self.flow.timeout / SECOND:.3f}",
         }
         if upstream is not None:
@@ -276,4 +319,4 @@ class LiveClient:
         if request.via not in BY_PORT:
             headers[messages.NAME] = request.dns_name
         query = "" if self.flow.size == messages.DEFAULT_SIZE else f"?size={self.flow.size}"
-        return messages.encoded(f"GET /{query} HTTP/1.1", headers).decode("latin-1")
+        return messages.encode_head(f"GET /{query} HTTP/1.1", headers).decode("latin-1")

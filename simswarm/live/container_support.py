@@ -1,7 +1,7 @@
-"""Check what a scenario asks of its containers: `images`, `applications`, and their events.
+"""Check whether a live run supports a scenario's `images`, `applications` and container events.
 
-The stand-in acts out nearly all of it. A real image can only be missing, fail to be created or
-started, or be killed. Containers in memory (`--engine none`) do none of this.
+The stub image emulates nearly all of them. A real image can only be missing, fail to be created or
+started, or be killed. In-memory containers (`--engine none`) support none of this.
 """
 
 from __future__ import annotations
@@ -10,144 +10,168 @@ from collections.abc import Callable, Collection, Iterator
 
 from simswarm.files.yamltext import Path
 from simswarm.live.containers import (
-    Cast,
-    containers_of,
-    has_own_check,
+    StubPlanner,
+    has_own_health_check,
     image_names,
-    known_services,
-    real_name,
+    list_container_specs,
+    list_runnable_services,
+    resolve_local_image_name,
 )
 from simswarm.live.fault_support import Finding
-from simswarm.scenario.inference import infer
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.images import ImageBehaviour, ImageChange, plain_name
+from simswarm.scenario.model.images import ImageBehaviour, ImageChange, shorten_image_name
 from simswarm.scenario.services import KnownService
 from simswarm.worlds.sim.machine.containers import KILLED
 
-_OF_THE_ENGINE = ("pull", "create", "start")
-"""The keys of an image that describe the engine's work; the others describe its program."""
+_ENGINE_KEYS = ("pull", "create", "start")
+"""The image settings that concern Docker Engine rather than the containerized program."""
 _NEEDS_HOSTS = "use a Docker engine"
 
 
-def stand_ins(scenario: Scenario, has_image: Callable[[str], bool]) -> list[str]:
-    """Return the images of a scenario that the stand-in would replace."""
-    names = image_names(scenario, known_services(scenario))
-    return sorted(name for name in names if not has_image(real_name(name, scenario)))
+def stub_images(scenario: Scenario, has_image: Callable[[str], bool]) -> list[str]:
+    """Return the scenario's images that would be replaced by the stub image in a live run."""
+    names = image_names(scenario, list_runnable_services(scenario))
+    return sorted(name for name in names if not has_image(resolve_local_image_name(name, scenario)))
 
 
-def container_findings(scenario: Scenario, replaced: list[str] | None) -> Iterator[Finding]:
-    """Yield what hosts can't do, or do differently.
+def check_container_support(scenario: Scenario, replaced: list[str] | None) -> Iterator[Finding]:
+    """Yield errors and warnings for container behavior that hosts can't reproduce exactly.
 
-    `replaced` has the images that the stand-in replaces; None if that isn't known.
+    `replaced` lists the images that the stub replaces, or is None if they are unknown.
     """
-    services = known_services(scenario)
+    services = list_runnable_services(scenario)
     names = image_names(scenario, services)
-    real = {plain_name(name) for name in names if replaced is not None and name not in replaced}
+    real = {
+        shorten_image_name(name) for name in names if replaced is not None and name not in replaced
+    }
     if replaced:
-        message = f"a stand-in runs in place of {', '.join(replaced)}, which the engine lacks"
-        hint = "nothing is pulled: pull or build an image, or name another under x-live.images"
+        message = f"a stub runs in place of {', '.join(replaced)}, which the engine doesn't have"
+        hint = "live runs don't pull images; pull or build it, or set another in x-live.images"
         yield "W404", ("stack",) if scenario.stack else (), message, hint
-    yield from _images(scenario, real)
-    yield from _shared_checks(scenario, services, real)
+    yield from _check_images(scenario, real)
+    yield from _check_inherited_health_intervals(scenario, services, real)
     for index, event in enumerate(scenario.events):
         path: Path = ("events", index, event.verb)
         if isinstance(event.action, actions.ChangeImages):
-            yield from _image_event(event.action, path, names, real)
+            yield from _check_image_event(event.action, path, names, real)
         elif isinstance(fault := event.action, actions.ContainerFault):
-            for service in (one for one in services if one.name == fault.target.service):
-                yield from _container_event(fault, path, service, real)
+            for service in (known for known in services if known.name == fault.target.service):
+                yield from _check_container_event(fault, path, service, real)
     for service in services:
-        if service.name in scenario.applications and _real_images(service, real):
-            message = f"'{service.name}' runs a real image, which decides what it calls and needs"
+        if service.name in scenario.applications and _list_real_images(service, real):
+            message = (
+                f"'{service.name}' runs a real image, so its 'applications' settings "
+                "don't control its calls and dependencies"
+            )
             yield "W401", ("applications", service.name), message, ""
-    proxies = {one.name for one in services if _real_images(one, real)}
-    for index, flow in enumerate(infer(scenario).flows):
+    proxies = {service.name for service in services if _list_real_images(service, real)}
+    for index, flow in enumerate(infer_applications(scenario).flows):
         if flow.service is None and flow.through in proxies:
             message = (
-                f"requests to the real proxy '{flow.through}' name the selected service as Host"
+                f"requests to the real proxy '{flow.through}' use the selected "
+                "service's name as their Host header"
             )
             yield "W401", ("traffic", index, "to"), message, ""
 
 
-def findings_without_hosts(scenario: Scenario) -> Iterator[Finding]:
-    """Yield what containers in memory can't do."""
+def check_in_memory_container_support(scenario: Scenario) -> Iterator[Finding]:
+    """Yield errors and warnings for settings that in-memory containers don't support."""
     if scenario.images:
         yield "W401", ("images",), "'images' has no effect without real containers", _NEEDS_HOSTS
     if scenario.applications:
         yield "E402", ("applications",), "'applications' needs real containers", _NEEDS_HOSTS
 
 
-def _real_images(service: KnownService, real: set[str]) -> list[str]:
-    return [one.image for one in containers_of(service) if plain_name(one.image) in real]
+def _list_real_images(service: KnownService, real: set[str]) -> list[str]:
+    return [
+        spec.image
+        for spec in list_container_specs(service)
+        if shorten_image_name(spec.image) in real
+    ]
 
 
-def _engine_times(image: ImageBehaviour | ImageChange) -> list[str]:
-    written = [key for key in _OF_THE_ENGINE if key in image.model_fields_set]
+def _list_engine_timing_keys(image: ImageBehaviour | ImageChange) -> list[str]:
+    written = [key for key in _ENGINE_KEYS if key in image.model_fields_set]
     return [key for key in written if not isinstance(getattr(image, key), str)]
 
 
-def _program_keys(image: ImageBehaviour | ImageChange) -> str:
-    return ", ".join(sorted(image.model_fields_set.difference(_OF_THE_ENGINE)))
+def _format_program_behavior_keys(image: ImageBehaviour | ImageChange) -> str:
+    return ", ".join(sorted(image.model_fields_set.difference(_ENGINE_KEYS)))
 
 
-def _images(scenario: Scenario, real: set[str]) -> Iterator[Finding]:
-    timed = {key for image in scenario.images.values() for key in _engine_times(image)}
+def _check_images(scenario: Scenario, real: set[str]) -> Iterator[Finding]:
+    timed = {key for image in scenario.images.values() for key in _list_engine_timing_keys(image)}
     if timed:
-        yield "W401", ("images",), _unused_times(timed), ""
+        yield "W401", ("images",), _format_ignored_timing_warning(timed), ""
     for name, image in scenario.images.items():
-        if plain_name(name) in real and (keys := _program_keys(image)):
-            yield "W401", ("images", name), f"the real image {name} decides on its own {keys}", ""
+        if shorten_image_name(name) in real and (keys := _format_program_behavior_keys(image)):
+            yield (
+                "W401",
+                ("images", name),
+                f"the real image {name} ignores these settings: {keys}",
+                "",
+            )
 
 
-def _unused_times(keys: Collection[str]) -> str:
+def _format_ignored_timing_warning(keys: Collection[str]) -> str:
     return (
-        f"the times for {', '.join(key for key in _OF_THE_ENGINE if key in keys)} have no effect "
-        f"live: the hosts have all images already, and their engines take what they need"
+        f"the times for {', '.join(key for key in _ENGINE_KEYS if key in keys)} have no effect "
+        f"live: the hosts have all images already, and the real engines determine the timing"
     )
 
 
-def _shared_checks(
+def _check_inherited_health_intervals(
     scenario: Scenario, services: list[KnownService], real: set[str]
 ) -> Iterator[Finding]:
-    """Report health checks that inherit the interval of the stand-in's own."""
-    cast = Cast(scenario, services)
+    """Warn about health checks that inherit the interval of the stub image's check."""
+    planner = StubPlanner(scenario, services)
     for service in services:
-        for one in containers_of(service):
-            if one.health and one.health.test[1:] and not one.health.interval:
-                check, is_written = cast.check(one.image), scenario.image(one.image).healthy
+        for spec in list_container_specs(service):
+            if spec.health and spec.health.test[1:] and not spec.health.interval:
+                check, is_written = planner.check(spec.image), scenario.image(spec.image).healthy
                 is_shared = check == "always" or (check == "if written" and is_written)
-                if is_shared and plain_name(one.image) not in real:
+                if is_shared and shorten_image_name(spec.image) not in real:
                     message = f"the health check of '{service.name}' passes without waiting 30 s"
-                    yield "W401", (), message, "give it an interval"
+                    yield "W401", (), message, "set an interval for the health check"
 
 
-def _image_event(
+def _check_image_event(
     action: actions.ChangeImages, path: Path, names: list[str], real: set[str]
 ) -> Iterator[Finding]:
     for name, change in action.images.items():
-        is_pinned = any("@" in one and plain_name(one) == plain_name(name) for one in names)
-        if plain_name(name) in real and (keys := _program_keys(change)):
-            yield "E401", path, f"the real image {name} can't be told to change its {keys}", ""
-        elif is_pinned and not change.model_fields_set.isdisjoint((*_OF_THE_ENGINE, "healthy")):
-            message = f"{name} is used with a digest, so it can't be exchanged during a live run"
+        is_pinned = any(
+            "@" in image and shorten_image_name(image) == shorten_image_name(name)
+            for image in names
+        )
+        if shorten_image_name(name) in real and (keys := _format_program_behavior_keys(change)):
+            yield "E401", path, f"the real image {name} doesn't support changing {keys}", ""
+        elif is_pinned and not change.model_fields_set.isdisjoint((*_ENGINE_KEYS, "healthy")):
+            message = f"{name} is used with a digest, so it can't be replaced during a live run"
             yield "E401", path, message, "leave out the digest"
-        elif timed := _engine_times(change):
-            yield "W401", path, _unused_times(timed), ""
+        elif timed := _list_engine_timing_keys(change):
+            yield "W401", path, _format_ignored_timing_warning(timed), ""
 
 
-def _container_event(
+def _check_container_event(
     fault: actions.ContainerFault, path: Path, service: KnownService, real: set[str]
 ) -> Iterator[Finding]:
-    checks = [one.health for one in containers_of(service) if one.health and has_own_check(one)]
-    if (fault.unhealthy or fault.exit_code != KILLED) and (images := _real_images(service, real)):
+    checks = [
+        spec.health
+        for spec in list_container_specs(service)
+        if spec.health and has_own_health_check(spec)
+    ]
+    if (fault.unhealthy or fault.exit_code != KILLED) and (
+        images := _list_real_images(service, real)
+    ):
         what = "fail its health check" if fault.unhealthy else f"exit with code {fault.exit_code}"
-        message = f"the real image {images[0]} can't be told to {what}"
+        message = f"the real image {images[0]} can't be forced to {what}"
         yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
     elif fault.unhealthy and any(check.is_off for check in checks):
-        message = f"'{service.name}' has turned health checks off, so it can't turn unhealthy live"
+        message = f"'{service.name}' has health checks disabled, so it can't become unhealthy"
         yield "E401", path, message, "exit: 1"
     elif fault.unhealthy and any(
-        one.health and one.health.interval for one in containers_of(service)
+        spec.health and spec.health.interval for spec in list_container_specs(service)
     ):
-        message = f"'{service.name}' turns unhealthy only after its check has failed often enough"
-        yield "W401", path, message, "a simulated container does so at once"
+        message = f"'{service.name}' becomes unhealthy only after repeated health check failures"
+        yield "W401", path, message, "in a simulation, a container turns unhealthy immediately"

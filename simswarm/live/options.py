@@ -1,4 +1,4 @@
-"""The user's choices for a live swarm. No scenario file can make them."""
+"""Command-line options of a live swarm, which a scenario file can't set."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ class LiveOptions(NamedTuple):
 
     kind: SwarmKind = "simswarm"
     engine: Literal["docker", "none"] = "docker"
-    """`none`: no hosts; the nodes are processes of this machine, with containers in memory."""
+    """The container engine. With `none`, nodes are local processes and containers are simulated."""
     on: tuple[str, ...] = ()
     """The Docker contexts of the machines; default: the local engine."""
     allow_privileges: bool = False
-    """Containers may have power over their host, such as capabilities."""
+    """True if containers may have privileged access to their host, such as capabilities."""
     keep: bool = False
-    """Leave a new swarm running."""
+    """True to leave a newly started swarm running after the run."""
 
     @property
     def has_hosts(self) -> bool:
-        """True if each node has a host with real containers."""
+        """True if each node runs in a Docker-in-Docker container and starts real containers."""
         return self.engine == "docker"

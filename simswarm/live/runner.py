@@ -1,12 +1,12 @@
-"""A scenario on a live swarm: the same timeline, expectations and invariants, in real time.
+"""Run a scenario's timeline, expectations and invariants on a live swarm, in real time.
 
     node processes ──trace files──> LiveWorld ──records──────────> Simulation, Monitor
                                        │ └──applied, Raft────────> CommittedStream, RaftSafety
                                        <──crash, partition, call── timeline, clients
 
 `LiveRunner` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
-so invariants that need every frame or the memory of a manager aren't watched. All others are.
-`DockerRunner` plays on Docker's own swarm (`docker_swarm/`), where none is.
+so invariants that need every frame or the memory of a manager aren't checked. All others are.
+`DockerRunner` runs on Docker's own swarm (`docker_swarm/`), where no invariant is checked.
 
 Invariants:
     I1. A run passes or fails only if every node was observed until its end, or until the scenario
@@ -17,7 +17,7 @@ Invariants:
     I3. A run in which such a fault kept a command of the scenario from being carried out is
         undecided, because it didn't follow the scenario.
 
-Not here: what a live swarm can't do (`support.py`), starting and stopping one (`session.py`).
+Unsupported features are reported by `support.py`. `session.py` starts and stops the swarm.
 """
 
 from __future__ import annotations
@@ -28,29 +28,29 @@ from contextlib import contextmanager
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal, cast
 
-from simswarm.check.invariant import Invariant, stop
-from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
-from simswarm.live.docker_swarm.limits import NOT_OBSERVABLE, observing
+from simswarm.check.invariant import Invariant, stop_invariants
+from simswarm.check.raft.safety import WAL, TrackedLog, decode_record_headers
+from simswarm.live.bind_mounts import list_node_directories
+from simswarm.live.docker_swarm.limits import NOT_OBSERVABLE, restrict_to_observable
 from simswarm.live.docker_swarm.polling import PERIOD
 from simswarm.live.docker_swarm.world import DockerWorld
-from simswarm.live.folders import folders_of
-from simswarm.live.hosts.plan import version_note
+from simswarm.live.hosts.plan import describe_version_mismatch
 from simswarm.live.options import LiveOptions
 from simswarm.live.outlooks import Outlooks
-from simswarm.live.specs import services_of
+from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.live.support import live_differences
-from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
-from simswarm.runner.results.guesses import image_entries, image_key
+from simswarm.live.support import list_live_warnings
+from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, build_node_configs
+from simswarm.runner.results.assumptions import find_image_entries, format_image_key
 from simswarm.runner.results.result import GOSSIP_OF_28, Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
-from simswarm.scenario.guesses import Guess
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
@@ -59,8 +59,8 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
-from simswarm.worlds.live.guest.orders import MakeFolders
-from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
+from simswarm.worlds.live.guest.commands import MakeDirectories
+from simswarm.worlds.live.watch import RaftActivity, RaftBootEvent, RaftStepEvent, RaftWriteEvent
 from simswarm.worlds.sim.world import World
 
 if TYPE_CHECKING:
@@ -68,11 +68,11 @@ if TYPE_CHECKING:
 
 AnyLiveWorld = LiveWorld | DockerWorld
 SETTLING_PERIOD: Duration = 100 * MILLISECOND
-"""The period in which a run checks if the swarm has settled after a fault of the host."""
+"""The interval between recovery checks after an unplanned fault of the local machine."""
 SETTLED: Duration = SECOND
-"""The swarm must be settled for this time."""
+"""The time for which the swarm must stay converged to count as recovered."""
 TAKE_OVER_SECONDS = 30.0
-"""The timeout for taking over a swarm whose keeper is restarting a node."""
+"""The timeout for taking over a swarm whose watchdog is restarting a node."""
 INTERRUPTED = "the run was interrupted"
 
 
@@ -85,7 +85,7 @@ class InterruptedRun(KeyboardInterrupt):
 
 
 class RealTimeRunner(ScenarioRunner):
-    """Runs a scenario on a live swarm of either kind."""
+    """Base class for running a scenario in real time, on simswarm's nodes or on Docker Swarm."""
 
     def __init__(
         self,
@@ -95,7 +95,7 @@ class RealTimeRunner(ScenarioRunner):
         until: Duration | None = None,
         allow_privileges: bool = False,
     ) -> None:
-        """`allow_privileges`: containers may have power over the host, such as capabilities."""
+        """Create a runner; `allow_privileges` gives containers privileged access to hosts."""
         # `support.py` has refused what only a simulated world can do.
         super().__init__(scenario, until=until, world=cast("World", world))
         self._live = world
@@ -114,55 +114,61 @@ class RealTimeRunner(ScenarioRunner):
             from simswarm.live.traffic import LiveTraffic  # needs the extra `live`
 
             view, entropy = self.simulation.view, Entropy(self.seed)
-            inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
+            inferred, names = self.simulation.inferred, list_flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
         if world.fleet is not None:
-            world.fleet.links.zones = {one.name: one.zone for one in scenario.cluster.machines}
+            world.fleet.links.zones = {
+                machine.name: machine.zone for machine in scenario.cluster.machines
+            }
         Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
     def form(self, progress: Progress | None = None) -> None:
-        """Bring the swarm up, or take it over, and begin: t = 0.
+        """Start the swarm, or attach to a running one, and set t = 0.
 
         Raises:
-            FormationFailed, Unavailable: it does not come up.
-            FailedPrecondition: it has services already, or somebody stopped a node of it.
+            FormationFailed, Unavailable: the swarm does not come up.
+            FailedPrecondition: the swarm already has services, or one of its nodes was stopped.
         """
-        self._make_folders()
-        with naming_host_faults(self._live):
+        self._create_bind_mount_sources()
+        with add_host_fault_to_errors(self._live):
             if self._live.record.origin:  # it was up before
-                self._take_over()
+                self._attach_to_running_swarm()
                 SwarmBootstrap(
                     self.world, self.scenario.cluster, self.simulation.view.committed
                 ).run()
                 services = sorted(self.simulation.view.committed.services_by_name)
                 if services:
                     raise FailedPrecondition(
-                        f"the live swarm '{self._live.state.name}' has services already "
-                        f"({', '.join(services)}): begin with a new one"
+                        f"the live swarm '{self._live.state.name}' already has services "
+                        f"({', '.join(services)}): start a new swarm"
                     )
             super().form(progress)
 
-    def _make_folders(self) -> None:
-        """Give the hosts the sources of bind mounts, if those are allowed."""
+    def _create_bind_mount_sources(self) -> None:
+        """Create the sources of bind mounts in the hosts, if privileges are allowed."""
         fleet, cluster = self._live.fleet, self.scenario.cluster
         if fleet is not None and self._options.allow_privileges:
-            services = [service for _, service in services_of(self.scenario)]
-            fleet.ask_all(
-                lambda host: MakeFolders(folders_of(host.name, cluster, services)), NoneType
+            services = [service for _, service in list_services(self.scenario)]
+            fleet.ask_all_hosts(
+                lambda host: MakeDirectories(list_node_directories(host.name, cluster, services)),
+                NoneType,
             )
 
-    def _take_over(self) -> None:
-        """Follow the nodes of a swarm that is up already."""
+    def _attach_to_running_swarm(self) -> None:
+        """Attach to the nodes of a swarm that is already running."""
         raise NotImplementedError
 
     def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
         return None if self._traffic is None else self._traffic.wait_for_gossip()
 
     def _wait_until_ready(self, progress: Progress | None) -> None:
-        """Also let no fault of this machine from before the new t = 0 excuse a later failure."""
+        """Wait until the swarm is ready, and discard the unplanned machine faults recorded so far.
+
+        Faults from before t = 0 must not exempt later failures.
+        """
         origin, view = self._live.origin, self.simulation.view
         super()._wait_until_ready(progress)
         if not self.begin_failure:
@@ -174,7 +180,7 @@ class RealTimeRunner(ScenarioRunner):
             self.undecided_reason = f"{self.begin_failure}, perhaps because {self._last_host_fault}"
 
     def run(self, progress: Progress | None = None) -> Run:
-        """Form the swarm, and run to the end or until something can't be observed any more.
+        """Form the swarm, and run the scenario until it ends or the swarm becomes unobservable.
 
         Raises:
             InterruptedRun: Ctrl-C has ended the run after the swarm was up.
@@ -183,12 +189,12 @@ class RealTimeRunner(ScenarioRunner):
             self.form(progress)
             self.play(progress)
         except (Unavailable, KeyboardInterrupt) as error:
-            if not self._live.has_origin:
+            if not self._live.has_time_origin:
                 raise
             self.end = max(self.end, self._live.t)
             self.undecided_reason = error.message if isinstance(error, Unavailable) else INTERRUPTED
         else:
-            self.undecided_reason = self.undecided_reason or self._unfinished_work()
+            self.undecided_reason = self.undecided_reason or self._describe_unfinished_work()
         if self.undecided_reason:
             self.interrupt(self.undecided_reason)
         done = self.finish()
@@ -197,8 +203,8 @@ class RealTimeRunner(ScenarioRunner):
             raise InterruptedRun(done)
         return done
 
-    def _unfinished_work(self) -> str:
-        """Describe what a fault of this machine kept from happening; empty if nothing."""
+    def _describe_unfinished_work(self) -> str:
+        """Describe the work left unfinished due to an unplanned machine fault, or return ""."""
         if not self._last_host_fault:
             return ""
         missing = self._live.missing()
@@ -209,13 +215,13 @@ class RealTimeRunner(ScenarioRunner):
                 f"'{method}' failed: {error}" for method, error in self._failed_commands.items()
             )
         elif self.simulation.clients.open:
-            left = "a command was still under way when the run ended"
+            left = "a command was still in progress when the run ended"
         else:
             return ""
         return f"{left}, perhaps because {self._last_host_fault}"
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow which commands of the scenario failed."""
+        """Track the scenario commands that failed during an unplanned machine fault."""
         if record.kind == "call":
             method, error = str(record.get("method")), record.get("error")
             if error is None:
@@ -224,54 +230,61 @@ class RealTimeRunner(ScenarioRunner):
                 self._failed_commands[method] = str(error)
 
     def _on_host_fault(self, at: Instant, text: str) -> None:
-        """Record a disturbance by this machine, which lasted until `at`."""
+        """Record an unplanned fault of the local machine, such as a stall, that ended at `at`."""
         self._last_host_fault = f"{text} (at {at / SECOND:.1f} s)"
         self._disturbed_until = max(self._disturbed_until, at)
         stalls = self.simulation.monitor.stalls
         stalls.until = max(stalls.until, at + self._origin_moved)
         view = self.simulation.view
         if not view.host_fault:
-            self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
+            self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
         view.host_fault = view.past_host_fault = self._last_host_fault
 
-    def _end_disturbance(self, _: None) -> None:
-        """Let failures count again if the swarm has settled; else check again later."""
+    def _end_fault_exemption_if_recovered(self, _: None) -> None:
+        """Stop exempting failures if the swarm has recovered; otherwise check again later."""
         since = self.simulation.convergence.since
         is_cluster_ready = since is not None and not self._live.missing()
         if is_cluster_ready and self._live.t - max(since or 0, self._disturbed_until) >= SETTLED:
             self.simulation.view.host_fault = ""
         else:
-            self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
+            self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
 
     def _desynchronise_timers(self) -> None:
-        """Do nothing: real timers never start at the same time."""
+        """Skip adding timer jitter, because real timers never start at exactly the same time."""
 
-    def guesses(self) -> list[Guess]:
-        """Return what was made up for the cluster, and the guesses that stand-ins act out."""
+    def assumptions(self) -> list[Assumption]:
+        """Return the assumptions about the cluster, and those that stub containers emulate."""
         real = () if self._live.fleet is None else ("cluster.node.boot",)
-        assumed = [one for one in self.scenario.assumed if one.key not in real]
-        found = [Guess(one.key, one.value, one.reason) for one in assumed]
-        if replaced := self._live.stand_ins:
-            names = image_entries(replaced, self.scenario)
-            acted = [image_key(name, key) for name in names for key in ("listen", "sigterm")]
+        assumed = [assumption for assumption in self.scenario.assumed if assumption.key not in real]
+        found = [
+            Assumption(assumption.key, assumption.value, assumption.reason)
+            for assumption in assumed
+        ]
+        if replaced := self._live.stub_images:
+            names = find_image_entries(replaced, self.scenario)
+            acted = [format_image_key(name, key) for name in names for key in ("listen", "sigterm")]
             keys = ("applications.", "traffic.", *acted)
-            found += [one for one in super().guesses() if one.key.startswith(keys)]
+            found += [
+                assumption
+                for assumption in super().assumptions()
+                if assumption.key.startswith(keys)
+            ]
         return found
 
-    def _result(self) -> Json:
-        result = super()._result()
+    def _build_result(self) -> Json:
+        result = super()._build_result()
         record = self._live.record
         result["live"] = {
             "swarm": record.label,
             "engine": record.engine,
             "kind": record.kind,
-            "stand_ins": self._live.stand_ins,
+            "stub_images": self._live.stub_images,
             "engine_version": record.engine_version or None,
         }
         if (fleet := self._live.fleet) is not None:
             plan = fleet.plan
             result["live"]["machines"] = {
-                one.name: list(plan.hosts_on(one)) for one in plan.machines
+                machine.name: list(plan.list_hosts_on(machine)) for machine in plan.machines
             }
             result["live"]["clock_precision_seconds"] = fleet.clock_precision / SECOND
         if self.undecided_reason:
@@ -279,16 +292,16 @@ class RealTimeRunner(ScenarioRunner):
             result["live"]["undecided"] = self.undecided_reason
         return result
 
-    def _warnings(self) -> list[str]:
-        found = super()._warnings()
+    def _collect_warnings(self) -> list[str]:
+        found = super()._collect_warnings()
         if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
             found = [text for text in found if text != NO_EFFECT]
         if self._live.record.kind == "docker":  # Its gossip is its own.
             found = [text for text in found if text != GOSSIP_OF_28]
         running = self._live.record.engine_version
-        if running and (note := version_note(self.scenario.cluster.engine, running)):
+        if running and (note := describe_version_mismatch(self.scenario.cluster.engine, running)):
             found.append(note)
-        found += live_differences(self.scenario, self._options, self._live.stand_ins)
+        found += list_live_warnings(self.scenario, self._options, self._live.stub_images)
         found += self._live.fault_warnings
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         return found
@@ -310,28 +323,30 @@ class LiveRunner(RealTimeRunner):
         super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
         self._names: dict[str, str] = {}
         """The name of each manager in the invariants."""
-        self._logs: dict[str, FollowedLog] = {}
+        self._logs: dict[str, TrackedLog] = {}
         self._leader: str = ""
-        """The manager that was elected last, while it leads."""
-        world.on_applied = self.simulation.monitor.stream.applied
-        world.on_raft = self._on_raft
+        """The most recently elected manager; empty once it has stepped down."""
+        world.on_applied = self.simulation.monitor.stream.on_applied
+        world.on_raft = self._on_raft_activity
         world.configure_containers(allow_privileges=allow_privileges)
         for invariant in self.simulation.monitor.timed:
-            invariant.stopped = "not watched live"
+            invariant.stopped = "not checked live"
 
     @property
     def invariants(self) -> Sequence[Invariant]:
-        """The invariants that can be watched in a live swarm."""
+        """The invariants that can be checked in a live swarm."""
         monitor = self.simulation.monitor
         return tuple(
-            invariant for invariant in monitor.invariants if invariant not in monitor.inside
+            invariant
+            for invariant in monitor.invariants
+            if invariant not in monitor.simulation_only_invariants
         )
 
-    def _take_over(self) -> None:
+    def _attach_to_running_swarm(self) -> None:
         live = self._live
         for name in live.attach():
             if live.state.is_stopped(name):
-                raise _stopped(live.state, name)
+                raise _build_stopped_error(live.state, name)
             live.boot(name)
         live.wait_booted()
 
@@ -340,39 +355,41 @@ class LiveRunner(RealTimeRunner):
         super().advance(to)
         host = self._live.hosts.get(self._leader)
         if host is not None and host.up and not host.paused:
-            self.simulation.monitor.leader_works(self._logs[host.name])
+            self.simulation.monitor.on_leader_step(self._logs[host.name])
 
-    def _on_raft(self, manager: str, seen: RaftSeen) -> None:
+    def _on_raft_activity(self, manager: str, seen: RaftActivity) -> None:
         monitor = self.simulation.monitor
         raft = monitor.raft
-        if isinstance(seen, RaftBooted):
-            self._names[manager] = monitor.member_name(manager, seen.raft_id)
-        if not monitor.stream.follows(manager):
+        if isinstance(seen, RaftBootEvent):
+            self._names[manager] = monitor.get_member_name(manager, seen.raft_id)
+        if not monitor.stream.is_tracking(manager):
             return
         name = self._names.get(manager, manager)
         try:
             match seen:
-                case RaftBooted(records=records):
-                    self._logs[manager] = raft.booted(name, records)
-                case RaftWrote(mode, records):
-                    heads = record_heads(records)
-                    raft.wrote(name, Write(WAL, mode, records, 0), heads)
-                    monitor.stalls.wrote(heads)
-                case RaftStepped(committed, role, term):
+                case RaftBootEvent(records=records):
+                    self._logs[manager] = raft.on_boot(name, records)
+                case RaftWriteEvent(mode, records):
+                    heads = decode_record_headers(records)
+                    raft.on_write_requested(name, Write(WAL, mode, records, 0), heads)
+                    monitor.stalls.on_write_requested(heads)
+                case RaftStepEvent(committed, role, term):
                     leads = role is Role.LEADER
-                    raft.follow(name, committed, term, leads=leads)
+                    raft.check_commit_and_leadership(name, committed, term, leads=leads)
                     if leads and manager != self._leader:
                         self._leader = manager
-                        monitor.leader_changed()
+                        monitor.on_leader_change()
                     elif not leads and manager == self._leader:
                         self._leader = ""
-        except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
-            stop(raft.invariants, error)
+        except Exception as error:  # as in `check/monitor.py`: continue the run, and report it
+            stop_invariants(raft.invariants, error)
 
-    def _warnings(self) -> list[str]:
-        found = super()._warnings()
-        unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
-        return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
+    def _collect_warnings(self) -> list[str]:
+        found = super()._collect_warnings()
+        unchecked = [
+            invariant.name for invariant in self.simulation.monitor.simulation_only_invariants
+        ]
+        return [*found, f"invariants not checked in live runs: {', '.join(unchecked)}"]
 
 
 class DockerRunner(RealTimeRunner):
@@ -392,48 +409,52 @@ class DockerRunner(RealTimeRunner):
         world.configure_containers(allow_privileges=allow_privileges)
         simulation = self.simulation
         world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
-        simulation.expectations.checkers = [*map(observing, simulation.expectations.checkers)]
+        simulation.expectations.checkers = [
+            *map(restrict_to_observable, simulation.expectations.checkers)
+        ]
         for invariant in simulation.monitor.invariants:
             invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
 
     @property
     def invariants(self) -> Sequence[Invariant]:
-        """None: each needs every committed change, and snapshots miss some."""
+        """The invariants to check: none, because polling can miss committed changes."""
         return ()
 
-    def _take_over(self) -> None:
+    def _attach_to_running_swarm(self) -> None:
         if down := self._live.attach():
-            raise _stopped(self._live.state, down[0])
+            raise _build_stopped_error(self._live.state, down[0])
 
-    def _warnings(self) -> list[str]:
+    def _collect_warnings(self) -> list[str]:
         return [
-            *super()._warnings(),
+            *super()._collect_warnings(),
             f"Docker's swarm was polled every {PERIOD // MILLISECOND} ms: a state that lasted "
-            f"less may be missing, and no invariant was watched",
+            f"less may be missing, and no invariant was checked",
         ]
 
 
-def live_runner(
+def create_live_runner(
     scenario: Scenario,
     world: AnyLiveWorld,
     *,
     until: Duration | None = None,
     allow_privileges: bool = False,
 ) -> RealTimeRunner:
-    """Return the runner for a world's kind of swarm."""
+    """Create the runner that matches the swarm's implementation: simswarm or Docker."""
     if isinstance(world, DockerWorld):
         return DockerRunner(scenario, world, until=until, allow_privileges=allow_privileges)
     return LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
 
 
-def _stopped(state: StateFolder, node: str) -> FailedPrecondition:
+def _build_stopped_error(state: StateFolder, node: str) -> FailedPrecondition:
     return FailedPrecondition(
-        f"{node} of the live swarm '{state.name}' was stopped: begin with a new one "
+        f"{node} of the live swarm '{state.name}' was stopped: start a new swarm "
         f"(simswarm live down --name {state.name})"
     )
 
 
-def take_over(state: StateFolder, cluster: Cluster, options: LiveOptions) -> AnyLiveWorld:
+def take_over_live_swarm(
+    state: StateFolder, cluster: Cluster, options: LiveOptions
+) -> AnyLiveWorld:
     """Take over a running live swarm, if it matches the scenario.
 
     Raises:
@@ -443,16 +464,18 @@ def take_over(state: StateFolder, cluster: Cluster, options: LiveOptions) -> Any
     record = state.load()
     if record.kind != options.kind:  # The scenario was checked for these options.
         raise FailedPrecondition(
-            f"the live swarm '{state.name}' is of another kind: pass --swarm {record.kind}"
+            f"the live swarm '{state.name}' was started with a different --swarm: "
+            f"pass --swarm {record.kind}"
         )
     if record.engine != options.engine:
         raise FailedPrecondition(
-            f"the live swarm '{state.name}' has another engine: pass --engine {record.engine}"
+            f"the live swarm '{state.name}' was started with a different --engine: "
+            f"pass --engine {record.engine}"
         )
     if record.engine == "docker":
         cluster = cluster.model_copy(update={"gossip": True})
     found = [config.node for config in record.nodes]
-    difference = _difference(found, node_configs(cluster))
+    difference = _describe_mismatch(found, build_node_configs(cluster))
     if difference:
         raise FailedPrecondition(
             f"the live swarm '{state.name}' doesn't match the scenario: {difference}"
@@ -466,17 +489,19 @@ _SET_WHEN_JOINING = ("join_token", "managers")
 """Settings that nodes get only when they join."""
 
 
-def _difference(found: list[NodeConfig], wanted: list[NodeConfig]) -> str:
-    """Describe how a running swarm differs from the scenario's; empty if it doesn't."""
+def _describe_mismatch(running: list[NodeConfig], wanted: list[NodeConfig]) -> str:
+    """Describe how a running swarm differs from the scenario's; return "" if they match."""
     for role, word in ((NodeRole.MANAGER, "managers"), (NodeRole.WORKER, "workers")):
-        has = sum(config.role is role for config in found)
+        has = sum(config.role is role for config in running)
         needs = sum(config.role is role for config in wanted)
         if has != needs:
-            return f"it has {has} {word}, the scenario needs {needs}"
-    for one, other in zip(found, wanted, strict=True):
-        for field in one.__struct_fields__:
-            if field not in _SET_WHEN_JOINING and getattr(one, field) != getattr(other, field):
-                return f"{one.name} has other settings for '{field}'"
+            return f"the swarm has {has} {word}, but the scenario needs {needs}"
+    for actual, expected in zip(running, wanted, strict=True):
+        for field in actual.__struct_fields__:
+            if field not in _SET_WHEN_JOINING and getattr(actual, field) != getattr(
+                expected, field
+            ):
+                return f"{actual.name} has a different value for '{field}'"
     return ""
 
 
@@ -487,16 +512,16 @@ def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
         FormationFailed, Unavailable: it does not come up.
     """
     begun = time.monotonic()
-    runner = live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
-    with naming_host_faults(world):
+    runner = create_live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
+    with add_host_fault_to_errors(world):
         SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
     world.mark_origin()
     return time.monotonic() - begun
 
 
 @contextmanager
-def naming_host_faults(world: RealTimeWorld[Any]) -> Iterator[None]:
-    """Add the last fault of this machine to the error of a swarm that fails to form."""
+def add_host_fault_to_errors(world: RealTimeWorld[Any]) -> Iterator[None]:
+    """Append the last unplanned machine fault to errors raised while a swarm is starting."""
     try:
         yield
     except FormationFailed as error:

@@ -1,7 +1,7 @@
-"""Start a live swarm for a scenario, play the scenario on it, and take the swarm down again.
+"""Start a live swarm for a scenario, run the scenario on it, and take the swarm down again.
 
-Invariant: every way out of `play_live` takes down what it has started, unless it is told to keep
-the swarm and the run has ended normally.
+Invariant: `run_live` takes down everything that it started, however it exits, unless the user asked
+to keep the swarm and the run ended normally.
 """
 
 from __future__ import annotations
@@ -13,27 +13,32 @@ from contextlib import contextmanager
 from simswarm.extras import needed_by
 from simswarm.live.containers import prepare_containers
 from simswarm.live.docker_swarm.world import DockerWorld
-from simswarm.live.hosts.plan import HostPlan, release_for, version_note
-from simswarm.live.keeper import start_keeper
+from simswarm.live.hosts.plan import HostPlan, choose_debian_release, describe_version_mismatch
 from simswarm.live.options import LiveOptions
-from simswarm.live.runner import AnyLiveWorld, InterruptedRun, live_runner, take_over
+from simswarm.live.runner import (
+    AnyLiveWorld,
+    InterruptedRun,
+    create_live_runner,
+    take_over_live_swarm,
+)
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.live.supervisor.takedown import TakenDown, take_down
+from simswarm.live.supervisor.takedown import TakedownResult, take_down
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.runner.bootstrap import joining_config, node_configs
+from simswarm.live.watchdog import start_watchdog
+from simswarm.runner.bootstrap import build_joining_config, build_node_configs
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress
-from simswarm.scenario.loading.references import names_of
+from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 
 Say = Callable[[str], None]
-"""Tells the user of a step that takes long, or of something that went wrong beside the run."""
+"""A callback that shows the user a progress message or a warning."""
 
 
-def play_live(
+def run_live(
     scenario: Scenario,
     folder: StateFolder,
     options: LiveOptions,
@@ -42,62 +47,68 @@ def play_live(
     until: Duration | None = None,
     progress: Progress | None = None,
 ) -> Run:
-    """Run a scenario in real time, on the swarm of a folder or else on a new one.
+    """Run a scenario in real time on a live swarm.
+
+    The swarm recorded in `folder` is reused if it exists; otherwise a new swarm is started.
 
     The caller has checked the scenario (`support.py`).
 
     Raises:
-        FailedPrecondition: the folder's swarm doesn't match the scenario.
+        FailedPrecondition: the directory's swarm doesn't match the scenario.
         Unavailable, FormationFailed: the swarm does not come up.
         InterruptedRun: Ctrl-C; it contains the run so far.
     """
 
-    def play(world: AnyLiveWorld) -> Run:
-        return live_runner(
+    def run_on(world: AnyLiveWorld) -> Run:
+        return create_live_runner(
             scenario, world, until=until, allow_privileges=options.allow_privileges
         ).run(progress)
 
     was_up = folder.exists
     if was_up:
         _require_same_machines(folder, options)
-        world = take_over(folder, scenario.cluster, options)
+        world = take_over_live_swarm(folder, scenario.cluster, options)
         try:
             prepare_containers(world, scenario, say)
-            return play(world)
+            return run_on(world)
         finally:
             world.undo_faults()
             world.close()
-    with taken_down_on_error(folder, say):
+    with take_down_on_error(folder, say):
         world = start_swarm(folder, scenario, options, say)
         try:
-            done = play(world)
+            done = run_on(world)
         finally:
             world.close()
         if options.keep and folder.exists:
-            start_keeper(folder)
+            start_watchdog(folder)
         else:
-            _take_down_after(done, folder, say)
+            _take_down_after_run(done, folder, say)
     return done
 
 
 def _require_same_machines(folder: StateFolder, options: LiveOptions) -> None:
     hosts = folder.load().hosts
     named = [entry.partition("=")[0] for entry in options.on]
-    if hosts is not None and named and not {one.context for one in hosts.machines} <= set(named):
-        places = ", ".join(one.name for one in hosts.machines)
+    if (
+        hosts is not None
+        and named
+        and not {machine.context for machine in hosts.machines} <= set(named)
+    ):
+        places = ", ".join(machine.name for machine in hosts.machines)
         raise FailedPrecondition(
             f"the live swarm '{folder.name}' is on {places}: leave out --on, or use another --name"
         )
 
 
-def _take_down_after(done: Run, folder: StateFolder, say: Say) -> None:
+def _take_down_after_run(done: Run, folder: StateFolder, say: Say) -> None:
     try:
-        _say_what_is_left(take_down(folder), folder, say)
+        _report_leftover_resources(take_down(folder), folder, say)
     except KeyboardInterrupt:
         raise InterruptedRun(done) from None
 
 
-def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
+def _report_leftover_resources(ended: TakedownResult, folder: StateFolder, say: Say) -> None:
     if ended.warning:
         say(f"not finished: {ended.warning}")
         say(f"try again: simswarm live down --name {folder.name}")
@@ -106,10 +117,10 @@ def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
 def start_swarm(
     folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say = lambda text: None
 ) -> AnyLiveWorld:
-    """Create the folder and the hosts of a new live swarm; its nodes are added, not booted.
+    """Create the state directory and hosts of a new live swarm, without booting its nodes.
 
     Raises:
-        FailedPrecondition: a swarm of this name is there.
+        FailedPrecondition: a swarm of this name already exists.
         Unavailable: the hosts don't start.
     """
     if options.engine == "none":
@@ -121,14 +132,14 @@ def start_swarm(
     try:
         world.supervise()
         if isinstance(world, DockerWorld):
-            names = names_of(scenario).nodes
-            world.describe_hosts([joining_config(scenario.cluster, name) for name in names])
+            names = collect_names(scenario).nodes
+            world.describe_hosts([build_joining_config(scenario.cluster, name) for name in names])
         if world.fleet is not None:
             running = world.start_engines()
-            note = version_note(scenario.cluster.engine, running)
+            note = describe_version_mismatch(scenario.cluster.engine, running)
             say(note or f"the hosts run Docker Engine {running}")
         prepare_containers(world, scenario, say)
-        for config in node_configs(scenario.cluster):
+        for config in build_node_configs(scenario.cluster):
             world.add(config)
     except BaseException:
         world.close()
@@ -137,17 +148,17 @@ def start_swarm(
 
 
 def plan_hosts(scenario: Scenario, options: LiveOptions) -> HostPlan:
-    """Find the machines, and deal the scenario's nodes out to them; change nothing.
+    """Find the machines and assign the scenario's nodes to them, without starting anything.
 
     Raises:
-        Unavailable: a machine doesn't answer, or must not be used.
+        Unavailable: a machine doesn't respond, or must not be used.
     """
     with needed_by("simswarm live"):
         from simswarm.live.hosts.choice import find_machines
 
-    names = tuple(names_of(scenario).nodes)
+    names = tuple(collect_names(scenario).nodes)
     machines = find_machines(options.on)[: len(names)]
-    return HostPlan(machines, names, release_for(scenario.cluster.engine))
+    return HostPlan(machines, names, choose_debian_release(scenario.cluster.engine))
 
 
 def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say) -> None:
@@ -157,7 +168,7 @@ def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, 
     plan = plan_hosts(scenario, options)
     start.check_engines(plan, say)
     if "engine" not in scenario.cluster.model_fields_set:
-        plan = start.with_available_release(plan, say)
+        plan = start.select_available_debian_release(plan, say)
     record = folder.create("docker", plan, options.kind)
     plan = start.prepare_machines(record.label, plan, say)
     folder.save(replace(record, hosts=plan))
@@ -165,7 +176,7 @@ def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, 
 
 
 @contextmanager
-def taken_down_on_error(folder: StateFolder, say: Say) -> Iterator[None]:
+def take_down_on_error(folder: StateFolder, say: Say) -> Iterator[None]:
     """Take a new swarm down if this block raises an exception."""
     try:
         yield
@@ -173,7 +184,7 @@ def taken_down_on_error(folder: StateFolder, say: Say) -> Iterator[None]:
         if folder.known is not None:  # This block has created it.
             numbers = (signal.SIGINT, signal.SIGTERM)  # A second Ctrl-C must not stop this.
             handlers = [signal.signal(number, signal.SIG_IGN) for number in numbers]
-            _say_what_is_left(take_down(folder, gently=False), folder, say)
+            _report_leftover_resources(take_down(folder, gently=False), folder, say)
             for number, handler in zip(numbers, handlers, strict=True):
                 signal.signal(number, handler)
         raise

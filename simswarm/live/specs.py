@@ -1,4 +1,4 @@
-"""Find the stacks and services of a scenario, wherever and however it names them."""
+"""Find all stacks and services in a scenario, including those that its events create."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator
 
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
-from simswarm.docker.client.spec_changes import ServiceChange, changed_service
+from simswarm.docker.client.spec_changes import ServiceChange, apply_service_change
 from simswarm.docker.errors import Refusal
 from simswarm.files.yamltext import Path
 from simswarm.scenario.model import Scenario, actions
@@ -15,7 +15,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 
-def stacks_of(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
+def list_stacks(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
     """Yield every stack that may be deployed, with its path in the scenario."""
     for stack in scenario.stack:
         yield ("stack",), stack
@@ -25,12 +25,12 @@ def stacks_of(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
                 yield ("events", index, event.verb), stack
 
 
-def services_of(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
+def list_services(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
     """Yield every service that may run, with its path in the scenario.
 
     An update yields a service that has only what the update sets; its image may be empty.
     """
-    for path, stack in stacks_of(scenario):
+    for path, stack in list_stacks(scenario):
         for service in stack.services:
             yield path, service
     for index, event in enumerate(scenario.events):
@@ -42,11 +42,11 @@ def services_of(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
                 yield path, service
             case actions.Docker(parsed=(_, UpdateCommand(name, change, rollback=False))):
                 with contextlib.suppress(Refusal):  # Docker refuses it, so it changes nothing.
-                    yield path, _additions(name, change)
+                    yield path, _build_spec_from_update(name, change)
 
 
-def _additions(name: str, change: ServiceChange) -> ServiceSpec:
-    """Apply what a change sets and adds to an empty service."""
+def _build_spec_from_update(name: str, change: ServiceChange) -> ServiceSpec:
+    """Build a service spec that contains only the values set or added by a service update."""
     lists = {path: replace(items, rm=()) for path, items in change.lists.items()}
     empty = ServiceSpec(name, TaskSpec(ContainerSpec("")))
-    return changed_service(empty, replace(change, lists=lists))
+    return apply_service_change(empty, replace(change, lists=lists))

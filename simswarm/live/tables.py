@@ -1,8 +1,7 @@
-"""Follow the gossip tables of simswarm's live nodes by their trace records.
+"""Reconstruct the gossip tables of simswarm's live nodes from their trace records.
 
-Docker's nodes write no such records, so nothing is ever found missing there.
-
-Not here: the full comparison of a simulated node's tables (`state/gossip_tables.py`).
+Docker's nodes write no such records, so their tables are never reported as stale. The full
+comparison of a simulated node's tables is implemented in `state/gossip_tables.py`.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from simswarm.swarm.base.trace import TraceRecord
 
 
 class KnownTasks:
-    """The tasks to which each node sends requests."""
+    """Tracks which tasks each node has in its gossip table as load-balancing backends."""
 
     def __init__(self, view: ClusterView) -> None:
         self._view = view
@@ -24,7 +23,7 @@ class KnownTasks:
         """By node: the service of each task, by its network's name and its own id."""
 
     def on_record(self, record: TraceRecord) -> None:
-        """Apply a record."""
+        """Update the reconstructed gossip tables from a trace record."""
         node, network = record.node, record.get("network", None)
         match record.kind, record.get("action", None):
             case "overlay.network", "join":
@@ -39,23 +38,25 @@ class KnownTasks:
                 self._joined.pop(node, None)
                 self._tasks.pop(node, None)
 
-    def stale_tables(self) -> str:
-        """Describe a node whose tables differ from the running containers; empty if none does."""
+    def describe_stale_tables(self) -> str:
+        """Describe a node whose tables differ from the running containers, or return ""."""
         for node, joined in self._joined.items():
-            expected, found = self._expected(joined), self._tasks[node]
+            expected, found = self._compute_expected_tasks(joined), self._tasks[node]
             for key in expected.keys() - found.keys():
-                return f"{node} doesn't know all tasks of {expected[key]} yet"
+                return f"{node}'s gossip table is missing a task of {expected[key]}"
             for network, task in found.keys() - expected.keys():
                 if network in joined:
-                    return f"{node} still knows an old task of {found[network, task]}"
+                    return f"{node}'s gossip table has a stale task of {found[network, task]}"
         return ""
 
-    def _expected(self, joined: set[str]) -> dict[tuple[str, str], str]:
+    def _compute_expected_tasks(self, joined: set[str]) -> dict[tuple[str, str], str]:
         known = self._view.committed.services_by_name
         return {
-            (attachment.name, one.task): one.service
-            for one in self._view.truth.containers.values()
-            if one.healthy and one.service in known and one.task in known[one.service].tasks
-            for attachment in known[one.service].tasks[one.task].networks
+            (attachment.name, container.task): container.service
+            for container in self._view.truth.containers.values()
+            if container.healthy
+            and container.service in known
+            and container.task in known[container.service].tasks
+            for attachment in known[container.service].tasks[container.task].networks
             if attachment.name in joined
         }

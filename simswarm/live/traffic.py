@@ -1,11 +1,11 @@
-"""The `traffic` of a live run, on simswarm's nodes or on Docker's: real requests from the hosts.
+"""Generate a scenario's `traffic` in a live run by sending real requests from the hosts.
 
 Flows, retries, load balancers and counting are those of a simulation. This adds:
 
     requests that are not measured   they were late, or need IPVS and the machine has none
-    probes before t = 0              a stack is ready when requests on each flow's way succeed
+    probes before t = 0              a stack is ready when requests on each flow's path succeed
 
-Not here: one request (`client.py`), verdicts on what wasn't measured (`expectations/`).
+Single requests are sent by `client.py`. Unmeasured requests are evaluated in `expectations/`.
 """
 
 from __future__ import annotations
@@ -16,141 +16,153 @@ from functools import partial
 from typing import Any, cast
 
 from simswarm.live.client import NOT_MEASURED, LiveClient, Upstream
-from simswarm.live.supervisor.following import Unobserved
+from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.tables import KnownTasks
-from simswarm.runner.state.dependencies import called_virtual_ip, has_virtual_ip
+from simswarm.runner.state.dependencies import find_called_virtual_ip, has_virtual_ip
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import FlowState, Sent, TrafficRunner, container_port
+from simswarm.runner.traffic import FlowState, PendingRequest, TrafficRunner, infer_container_port
 from simswarm.runner.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
-from simswarm.scenario.inference import Inferred
+from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.worlds.live.guest.orders import CountGossipPeers, HasIPVS
-from simswarm.worlds.sim.traffic.balancer import GOOD_CHECKS
-from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
+from simswarm.worlds.live.guest.commands import CountGossipPeers, HasIPVS
+from simswarm.worlds.sim.traffic.balancer import HEALTHY_THRESHOLD
+from simswarm.worlds.sim.traffic.requests import BY_PORT, BrokenConnection, Client, Outcome, Request
 from simswarm.worlds.sim.world import World
 
-PROBE_PATIENCE: Duration = 40 * SECOND
-"""A flow may be meant to fail. Its probes are given up after this time, in which gossip has synced
-all tables once."""
+PROBE_TIMEOUT: Duration = 40 * SECOND
+"""The timeout for a traffic flow's readiness probes; some flows are expected to fail.
+
+It is long enough for gossip to sync all tables once.
+"""
 PROBES = 3
-"""The number of probes from each entry that must all succeed."""
+"""The number of readiness probes that must succeed from each entry point."""
 NO_IPVS = "Docker needs IPVS for {}, and the kernel of this machine has none"
 
 
 @dataclass(slots=True, eq=False)
-class _Probes:
-    """The probes of one flow. They go out in rounds."""
+class _ReadinessProbeState:
+    """The state of one flow's readiness probes, which are sent in rounds."""
 
     open: int = 0
-    error: str = "no probe has ended"
+    error: str = "no probe has completed"
     """The last error of the last round; empty if it had none."""
     next_error: str = ""
-    """The same for the round that is under way."""
+    """The last error so far in the current round."""
 
 
 class LiveTraffic(TrafficRunner):
-    """All requests of one live run."""
+    """Generates and tracks all client requests of one live run."""
 
     def __init__(
         self,
         world: RealTimeWorld[Any],
         view: ClusterView,
-        inferred: Inferred,
+        inferred: InferenceResult,
         names: Sequence[str],
         entropy: Entropy,
     ) -> None:
         super().__init__(cast("World", world), view, inferred, names, entropy)
-        assert world.fleet is not None, "only hosts send requests"
+        assert world.fleet is not None, (
+            "sending requests requires nodes that run in Docker containers"
+        )
         self._live, self._fleet, self._tasks = world, world.fleet, KnownTasks(view)
         self._clients: dict[FlowState, LiveClient] = {}
-        self._probes = {state: _Probes() for state in self.flows}
+        self._probes = {state: _ReadinessProbeState() for state in self.flows}
         self._ready_since: Instant | None = None
         """The world's time since which all tasks have listened, before t = 0."""
-        self._lacks_ipvs = False
+        self._is_ipvs_missing = False
         self._notes: list[str] = []
         world.observers.append(self._tasks)
 
     def prepare(self) -> None:
-        """Also find out if the swarm can balance connections."""
-        has_needs = any(one.needs for one in self._view.applications.values())
+        """Prepare the flows, and check whether the hosts have IPVS for load balancing."""
+        has_needs = any(application.needs for application in self._view.applications.values())
         if (self.flows or has_needs) and self._live.record.kind == "docker":
-            self._lacks_ipvs = not all(self._fleet.ask_all(lambda host: HasIPVS(), bool).values())
-        if has_needs and self._lacks_ipvs:
-            self._check_needs(None)
+            self._is_ipvs_missing = not all(
+                self._fleet.ask_all_hosts(lambda host: HasIPVS(), bool).values()
+            )
+        if has_needs and self._is_ipvs_missing:
+            self._check_virtual_ip_dependencies(None)
         super().prepare()
 
-    def _check_needs(self, _: None) -> None:
-        """End the run if a service needs a virtual IP, because its tasks would never run."""
-        self._live.env.call_in(POLL_INTERVAL, self._check_needs, None)
+    def _check_virtual_ip_dependencies(self, _: None) -> None:
+        """Abort the run if a service depends on a virtual IP that the kernel can't provide."""
+        self._live.env.call_in(POLL_INTERVAL, self._check_virtual_ip_dependencies, None)
         for service, facts in self._view.committed.services_by_name.items():
             application = self._view.applications.get(service)
             networks = [network.target for network in facts.service.spec.task.networks]
             for name in () if application is None else application.needs:
                 if has_virtual_ip(self._view, name, networks):
                     reason = NO_IPVS.format(f"the virtual IP of {name}")
-                    raise Unobserved(f"{service} can't reach what it needs: {reason}")
+                    raise ObservationLostError(f"{service} can't reach its dependencies: {reason}")
 
     def warnings(self) -> Iterator[str]:
-        """Yield notes for the result."""
+        """Yield the traffic-related warnings to include in the run's result."""
         yield from self._notes
         yield from super().warnings()
 
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def _start_applications(self) -> None:
-        """Do nothing: the real containers answer."""
+        """Skip starting simulated applications, because real containers serve the requests."""
 
-    def _new_client(
-        self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
+    def _create_client(
+        self,
+        state: FlowState,
+        entropy: Entropy,
+        on_break: Callable[[BrokenConnection], None] | None,
     ) -> Client:
-        upstream = partial(self._upstream, state)
+        upstream = partial(self._choose_upstream, state)
         client = self._clients[state] = LiveClient(
             self._live, self._view, state.name, state.flow, entropy, upstream, on_break
         )
-        client.balancer = self._new_balancer(state, entropy)
+        client.balancer = self._create_balancer(state, entropy)
         return client
 
-    def _attach(self, node: str, networks: Sequence[str]) -> bool:
-        """Return True if a container on the node can send: a live client attaches none itself."""
+    def _attach_client(self, node: str, networks: Sequence[str]) -> bool:
+        """Return True if the node already runs a container on one of the given networks.
+
+        A live client sends from an existing container, and never attaches its own.
+        """
         known = self._view.committed.services_by_name
         return any(
             network.target in networks
-            for one in self._view.truth.containers.values()
-            if one.node == node and one.service in known
-            for network in known[one.service].service.spec.task.networks
+            for container in self._view.truth.containers.values()
+            if container.node == node and container.service in known
+            for network in known[container.service].service.spec.task.networks
         )
 
-    def _upstream(self, state: FlowState) -> Upstream:
+    def _choose_upstream(self, state: FlowState) -> Upstream:
         """Return the service to which the proxy should pass the next request of a flow."""
-        assert state.service is not None, "a request has been made for it"
+        assert state.service is not None, "expected the traffic flow to have a service"
         name = state.flow.service or state.service.spec.name
-        return Upstream(name, container_port(state.service))
+        return Upstream(name, infer_container_port(state.service))
 
     # ── requests that are not measured ───────────────────────────────────────────────────────
 
-    def _why_unmeasurable(self, state: FlowState, request: Request | None) -> str:
+    def _explain_unmeasurable(self, state: FlowState, request: Request | None) -> str:
         flow, view = state.flow, self._view
         if request is None:
             is_up = flow.source in view.nodes and view.truth.is_up(flow.source)
             if is_up and flow.via not in BY_PORT:
                 return f"a live client needs a container of the service's network on {flow.source}"
             return ""
-        if not self._lacks_ipvs:
+        if not self._is_ipvs_missing:
             return ""
         if request.via == "ingress":
             return NO_IPVS.format("the routing mesh")
         if request.via == "vip" and has_virtual_ip(view, request.service, request.networks):
             return NO_IPVS.format(f"the virtual IP of {request.service}")
-        assert state.service is not None, "a request has been made for it"
-        upstream = self._upstream(state).service if flow.through else ""
-        name = called_virtual_ip(view, flow.through or state.service.spec.name, upstream)
+        assert state.service is not None, "expected the traffic flow to have a service"
+        upstream = self._choose_upstream(state).service if flow.through else ""
+        name = find_called_virtual_ip(view, flow.through or state.service.spec.name, upstream)
         return NO_IPVS.format(f"the virtual IP of {name}") if name else ""
 
-    def _on_attempt(self, sent: Sent, outcome: Outcome) -> None:
+    def _on_attempt(self, sent: PendingRequest, outcome: Outcome) -> None:
         if outcome.error != NOT_MEASURED:
             super()._on_attempt(sent, outcome)
             return
@@ -163,12 +175,14 @@ class LiveTraffic(TrafficRunner):
     # ── before t = 0 ─────────────────────────────────────────────────────────────────────────
 
     def wait_for_gossip(self) -> str | None:
-        """Let a new swarm run until each node has all others in its gossip group. Return the
-        reason if that takes too long."""
+        """Run a new swarm until each node has all other nodes in its gossip group.
+
+        Return None on success, or the reason after a timeout.
+        """
         limit = self._live.now + GOSSIP_PATIENCE
         while not self._has_gossip_settled():
             if self._live.now >= limit:
-                return "not all nodes knew each other"
+                return "gossip membership had not converged"
             self._live.run(self._live.now + POLL_INTERVAL)
         return None
 
@@ -180,69 +194,86 @@ class LiveTraffic(TrafficRunner):
             seen = [count for count in counts if count]
             return all(count >= len(seen) for count in seen)
         truth = GroundTruth()
-        for record in self._live.early_records("gossip.member"):
+        for record in self._live.get_buffered_records("gossip.member"):
             truth.on_record(record)
         return all(truth.gossip_group_size(node) >= len(nodes) for node in nodes)
 
     def begin(self) -> None:
-        """Start to send, and note the flows whose probes were given up."""
+        """Start sending requests, and add a note for each flow whose probes timed out."""
         for state in self.flows if self._ready_since is not None else ():
-            if reason := self._why_unproven(state):
+            if reason := self._describe_pending_readiness_probes(state):
                 self._notes.append(f"the run began although {reason}")
         super().begin()
 
     def unsettled_reason(self) -> str:
-        """Return what a node, proxy or load balancer doesn't know yet; empty if nothing."""
-        if stale := self._tasks.stale_tables():
+        """Describe a node, proxy or load balancer with stale state; return "" if there is none."""
+        if stale := self._tasks.describe_stale_tables():
             return stale
         if self._has_begun:
-            return next(filter(None, map(self._misjudgement, self.flows)), "")
+            return next(filter(None, map(self._describe_stale_balancer, self.flows)), "")
         if self._ready_since is None:
             self._ready_since = self._live.now
         waited = self._live.now - self._ready_since
-        polls = [one.resolve for one in self._view.applications.values()]
-        poll = max((one for one in polls if isinstance(one, int)), default=0)
+        polls = [application.resolve for application in self._view.applications.values()]
+        poll = max((period for period in polls if isinstance(period, int)), default=0)
         if waited < poll:
-            return "a proxy hasn't looked for tasks again yet"
+            return "a proxy hasn't refreshed its task list yet"
         reasons = (
-            self._why_unproven(state) for state in self.flows if waited < poll + _patience(state)
+            self._describe_pending_readiness_probes(state)
+            for state in self.flows
+            if waited < poll + _compute_probe_timeout(state)
         )
         return next(filter(None, reasons), "")
 
-    def _misjudgement(self, state: FlowState) -> str:
-        if state.request is None or self._why_unmeasurable(state, state.request):
+    def _describe_stale_balancer(self, state: FlowState) -> str:
+        if state.request is None or self._explain_unmeasurable(state, state.request):
             return ""
-        node = state.client.misjudged_node(state.request)
-        return f"the load balancer of {state.name} is wrong about {node}" if node else ""
+        node = state.client.find_stale_backend(state.request)
+        return (
+            f"the load balancer of {state.name} has a stale health status for {node}"
+            if node
+            else ""
+        )
 
-    def _why_unproven(self, state: FlowState) -> str:
-        """Return why a flow's way isn't known to work; empty also if it can't be tried."""
+    def _describe_pending_readiness_probes(self, state: FlowState) -> str:
+        """Return the reason why a traffic flow hasn't passed its readiness probes.
+
+        Return "" if the flow has passed them or can't be probed.
+        """
         self._choose_services(state)
-        request = self._request(state)
-        if request is None or self._why_unmeasurable(state, request):
+        request = self._build_request(state)
+        if request is None or self._explain_unmeasurable(state, request):
             return ""
         error = self._probes[state].error
-        return f"the probes of {state.name} fail: {error}" if error else self._misjudgement(state)
+        return (
+            f"the probes of {state.name} fail: {error}"
+            if error
+            else self._describe_stale_balancer(state)
+        )
 
-    def _expect(self, state: FlowState, request: Request) -> None:
-        """Also send a round of probes, if all tasks listen."""
-        if self._why_unmeasurable(state, request):
+    def _register_request(self, state: FlowState, request: Request) -> None:
+        """Register an upcoming request, and send a round of probes if all tasks are listening."""
+        if self._explain_unmeasurable(state, request):
             return
-        super()._expect(state, request)
+        super()._register_request(state, request)
         probes, client = self._probes[state], self._clients[state]
         if not is_ready(self._view):
-            self._ready_since, probes.error = None, "not all tasks listen"
+            self._ready_since, probes.error = None, "some tasks are not listening yet"
         elif probes.error and not probes.open:
-            entries = client.live_entries(request)
+            entries = client.list_entry_points(request)
             if request.via == "host":
-                entries = [one for one in entries if client.should_accept(request, one.node)]
+                entries = [
+                    entry
+                    for entry in entries
+                    if client.should_accept_connections(request, entry.node)
+                ]
             entries *= PROBES
             probes.open, probes.next_error = len(entries), ""
             for entry in entries:
                 client.probe(request, entry, partial(_on_probe, probes))
 
 
-def _on_probe(probes: _Probes, outcome: Outcome) -> None:
+def _on_probe(probes: _ReadinessProbeState, outcome: Outcome) -> None:
     probes.open -= 1
     if outcome.error:
         probes.next_error = ": ".join(filter(None, (outcome.error, outcome.cause)))
@@ -250,9 +281,9 @@ def _on_probe(probes: _Probes, outcome: Outcome) -> None:
         probes.error = probes.next_error
 
 
-def _patience(state: FlowState) -> Duration:
-    """Return the time for which a flow's probes and its load balancer are waited for."""
+def _compute_probe_timeout(state: FlowState) -> Duration:
+    """Return the timeout for a flow's probes and its load balancer to succeed."""
     balancer = state.flow.balancer or CheckingBalancer()
     if not isinstance(balancer, CheckingBalancer):
-        return PROBE_PATIENCE
-    return PROBE_PATIENCE + balancer.check * (max(balancer.failures, GOOD_CHECKS) + 1)
+        return PROBE_TIMEOUT
+    return PROBE_TIMEOUT + balancer.check * (max(balancer.failures, HEALTHY_THRESHOLD) + 1)

@@ -1,5 +1,6 @@
-"""Shows a run to people: its story in sentences, plots, and a page to explore.
+"""Human-readable output for a run: its story in sentences, plots, and an interactive HTML page.
 
-`story` (a run in sentences), `figure` (style and files), `sample` (measured values and their
-distribution), `timeline` (tasks, roles and secrets over time), `viewer` (one HTML file).
+The main modules are `story` (the events of a run as sentences), `figure` (plot style and output
+files), `sample` (measured values and their distribution), `timeline` (tasks, roles and secrets over
+time) and `viewer` (the HTML page).
 """

@@ -1,7 +1,8 @@
-"""Plots a measure against a parameter: the median of the runs, in a band from 10 to 90 % of them.
+"""Plots a measurement against a parameter: the median of the runs, in a 10th-90th percentile band.
 
-A quantile that too few runs reached has no value. The band then extends to the upper edge, and the
-line has a gap. Censored runs (`> 55 s`) and runs without a value are counted above their point.
+A quantile has no value if too many runs are censored. The band then extends to the upper edge, and
+the line has a gap. The numbers of censored runs (`> 55 s`) and of runs without a value are shown
+above their point.
 """
 
 from __future__ import annotations
@@ -10,36 +11,43 @@ from collections.abc import Mapping, Sequence
 from math import inf, nan
 from typing import TYPE_CHECKING
 
-from simswarm.report.figure import Cell, Drawing, line_style, new_figure
-from simswarm.report.sample import Sample, censoring_notes, largest_shown
+from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+from simswarm.report.sample import Sample, build_censoring_notes, compute_axis_maximum
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 Curve = Mapping[str, Sample]
-"""A sample for each value of the parameter, as it was written."""
+"""Maps each value of the swept parameter (as a string) to the measurements for that value."""
 COUNTS = ("sample", "value", "runs", "censored", "partial")
 QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
-KEY = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
+LEGEND_TITLE = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
 
 
-def band(
+def plot_percentile_band(
     title: str, parameter: str, unit: str, curves: Mapping[str, Curve], limits: Sequence[float] = ()
 ) -> Drawing:
-    """Plot one line with its band per curve; `curves` maps the text of the legend to data. `unit`
-    is the title of the vertical axis, on which `limits` are marked."""
+    """Plot a median line and a percentile band for each curve.
+
+    Args:
+        title: The title of the figure.
+        parameter: The label of the horizontal axis.
+        unit: The label of the vertical axis.
+        curves: Maps each legend label to its data.
+        limits: Values to mark with horizontal lines.
+    """
     figure, axes = new_figure(title)
-    places = _places([value for curve in curves.values() for value in curve])
+    places = _compute_x_positions([value for curve in curves.values() for value in curve])
     samples = [sample for curve in curves.values() for sample in curve.values()]
-    top = 1.15 * largest_shown(samples, limits) or 1.0
+    top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     rows: list[dict[str, Cell]] = []
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
         _draw_curve(axes, name, number, points, top)
-        rows += [_row(name, value, curve[value]) for value in places if value in curve]
+        rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
     for limit in limits:
         axes.axhline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
     if 0 < LOG_RATIO * min(places.values()) <= max(places.values()):
@@ -49,7 +57,7 @@ def band(
     axes.set(xlabel=parameter, ylabel=unit, ylim=(0, top), xmargin=0.08)
     axes.grid(alpha=0.3)
     legend = figure.legend(
-        title="\n".join([KEY, *censoring_notes(samples)]),
+        title="\n".join([LEGEND_TITLE, *build_censoring_notes(samples)]),
         title_fontsize=9,
         alignment="left",
         frameon=False,
@@ -63,27 +71,31 @@ def band(
 def _draw_curve(
     axes: Axes, name: str, number: int, points: Mapping[float, Sample], top: float
 ) -> None:
-    colour, dash = line_style(number)
+    colour, dash = get_line_style(number)
 
-    def heights(share: float, unreached: float) -> list[float]:
-        found = [_quantile(sample, share) for sample in points.values()]
-        return [unreached if value == inf else value for value in found]
+    def compute_quantiles(share: float, unreached: float) -> list[float]:
+        quantiles = [_compute_quantile(sample, share) for sample in points.values()]
+        return [unreached if value == inf else value for value in quantiles]
 
-    places = list(points)
+    positions = list(points)
     lowest = [
         height if (bound := sample.quantile_bound(0.1)) is None else min(bound, top)
-        for height, sample in zip(heights(0.1, top), points.values(), strict=True)
+        for height, sample in zip(compute_quantiles(0.1, top), points.values(), strict=True)
     ]
-    axes.fill_between(places, lowest, heights(0.9, top), color=colour, alpha=0.15, lw=0)
-    axes.plot(places, heights(0.5, nan), color=colour, linestyle=dash, marker="o", label=name)
-    for place, sample in points.items():
+    axes.fill_between(
+        positions, lowest, compute_quantiles(0.9, top), color=colour, alpha=0.15, lw=0
+    )
+    axes.plot(
+        positions, compute_quantiles(0.5, nan), color=colour, linestyle=dash, marker="o", label=name
+    )
+    for position, sample in points.items():
         if sample.size:
             low, high = sample.quantile_interval(0.5)
-            axes.vlines(place, min(low, top), min(high, top), color=colour, linewidth=1.2)
+            axes.vlines(position, min(low, top), min(high, top), color=colour, linewidth=1.2)
         if note := ", ".join(sample.describe_unknown()):
             axes.annotate(
                 note,
-                (place, top),
+                (position, top),
                 (0, -11 * (number + 1)),
                 textcoords="offset points",
                 color=colour,
@@ -93,15 +105,15 @@ def _draw_curve(
             )
 
 
-def _quantile(sample: Sample, share: float) -> float:
-    """Return a quantile; infinity if too few runs got there, NaN if no run has a value."""
+def _compute_quantile(sample: Sample, share: float) -> float:
+    """Return a quantile: infinity if it is censored, or NaN if the sample is empty."""
     if not sample.size:
         return nan
     value = sample.quantile(share)
     return inf if value is None else value
 
 
-def _row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
+def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
     counts = (name, value, sample.size, len(sample.waited), sample.partial)
     row: dict[str, Cell] = dict(zip(COUNTS, counts, strict=True))
     row |= sample.quantile_columns((10, 50, 90))
@@ -109,12 +121,14 @@ def _row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
     return row | {"p50_low": low, "p50_high": None if high == inf else high}
 
 
-def _places(values: Sequence[str]) -> dict[str, float]:
-    """Return the place of each value on the axis, from left to right. Numbers, percentages and
-    durations are to scale; anything else is evenly spaced."""
+def _compute_x_positions(values: Sequence[str]) -> dict[str, float]:
+    """Return the position of each value on the horizontal axis, from left to right.
+
+    Numbers, percentages and durations are drawn to scale. Other values are evenly spaced.
+    """
     evenly = {value: float(place) for place, value in enumerate(dict.fromkeys(values))}
     try:
-        places = {value: _number(value) for value in evenly}
+        places = {value: _parse_number(value) for value in evenly}
     except ValueError:
         return evenly
     if len(set(places.values())) < len(places):
@@ -122,7 +136,7 @@ def _places(values: Sequence[str]) -> dict[str, float]:
     return dict(sorted(places.items(), key=lambda item: item[1]))
 
 
-def _number(text: str) -> float:
+def _parse_number(text: str) -> float:
     if text.endswith("%"):
         return float(text.removesuffix("%")) / 100
     try:

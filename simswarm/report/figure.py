@@ -1,8 +1,8 @@
-"""The style of figures; saves them as PNG and SVG, with their data as CSV.
+"""Defines the common style of figures, and saves them as PNG and SVG with their data as CSV.
 
-The colours are those of Okabe and Ito, which are distinct with any colour vision; lines also differ
-in dashes. Matplotlib's date stamps and random ids are off, so that the same data gives the same
-file.
+The colours are the colour-blind-safe palette of Okabe and Ito, and lines also differ in their dash
+patterns. Matplotlib's timestamps and random ids are disabled, so that the same data always produces
+the same file.
 """
 
 from __future__ import annotations
@@ -14,7 +14,12 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.files.userfiles import open_file, refuse_inputs, replacing, write_file
+from simswarm.files.userfiles import (
+    open_file,
+    refuse_overwriting_inputs,
+    replace_atomically,
+    write_file,
+)
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -27,13 +32,13 @@ FAULT = "#D55E00"
 
 @dataclass(frozen=True, repr=False)
 class Drawing:
-    """A figure and its data."""
+    """A Matplotlib figure together with the table of data that it shows."""
 
     figure: Figure
     columns: Sequence[str]
     rows: Iterable[Mapping[str, Cell]]
     input_files: Sequence[Path] = ()
-    """The files that the figure was made from, which `save` refuses to overwrite."""
+    """The source files of the figure's data. `save` refuses to overwrite them."""
 
     def save(self, out: str | Path) -> tuple[Path, Path, Path]:
         """Save the figure as .png, .svg and .csv, and return the three paths."""
@@ -41,10 +46,10 @@ class Drawing:
         out = Path(out)
         stem = out.with_suffix("") if out.suffix in (".png", ".svg", ".csv") else out
         paths = (Path(f"{stem}.png"), Path(f"{stem}.svg"), Path(f"{stem}.csv"))
-        refuse_inputs(*paths, inputs=self.input_files)
-        with replacing(paths[0]) as file:
+        refuse_overwriting_inputs(*paths, inputs=self.input_files)
+        with replace_atomically(paths[0]) as file:
             self.figure.savefig(file, format="png", dpi=144, metadata={"Software": None})
-        with replacing(paths[1]) as file:
+        with replace_atomically(paths[1]) as file:
             self.figure.savefig(file, format="svg", metadata={"Date": None, "Creator": None})
         write_csv(paths[2], self.columns, self.rows)
         return paths
@@ -60,7 +65,7 @@ class Drawing:
 
 
 def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Figure, Axes]:
-    """Return an empty figure of 8 × `height` inches and the first of its stacked panels."""
+    """Create a figure with `panels` stacked subplots, and return it with the top subplot's axes."""
     import matplotlib as mpl
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
@@ -76,7 +81,7 @@ def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Fig
     return figure, axes
 
 
-def line_style(number: int) -> tuple[str, str]:
+def get_line_style(number: int) -> tuple[str, str]:
     """Return the colour and dash pattern of the n-th line."""
     return COLOURS[number % len(COLOURS)], DASHES[number % len(DASHES)]
 
@@ -85,7 +90,7 @@ Cell = str | int | float | bool | None
 
 
 def write_csv(path: Path, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> None:
-    """Write rows with these columns; an absent or None cell is empty."""
+    """Write rows to a CSV file. Cells that are missing or None are left empty."""
     text = StringIO()
     writer = csv.DictWriter(text, columns, extrasaction="ignore", lineterminator="\n")
     writer.writeheader()
@@ -94,6 +99,6 @@ def write_csv(path: Path, columns: Sequence[str], rows: Iterable[Mapping[str, Ce
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:
-    """Return the rows as text; an empty cell is an empty string."""
+    """Return the rows of a CSV file, with all values as strings."""
     with TextIOWrapper(open_file(path), newline="", encoding="utf-8") as file:
         return list(csv.DictReader(file))

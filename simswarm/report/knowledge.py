@@ -1,8 +1,8 @@
-"""Reads from a trace which node knew which task, and when that was wrong.
+"""Reconstructs from a trace which tasks each node had in its service discovery tables, and when.
 
-A node *lists* a task on a network while its names and load balancers lead there. A listing is
-*stale* if the task's container has ended. A task is *missing* on a node of its network while its
-own node lists it and this one doesn't.
+A node *lists* a task on a network while its DNS records and load balancers point to that task. A
+listing is *stale* if the task's container has exited. A task is *missing* on a node of its network
+while the task's own node lists it and that node doesn't.
 """
 
 from __future__ import annotations
@@ -15,60 +15,60 @@ from typing import Any, Literal, TypeAlias
 Record: TypeAlias = Mapping[str, Any]
 Status: TypeAlias = Literal["listed", "stale", "missing"]
 KINDS = ("overlay.record", "overlay.network", "engine.container", "process.crash")
-"""The kinds of records that are used."""
+"""The kinds of trace records that this module reads."""
 
 
 @dataclass(slots=True)
 class Periods:
-    """The periods in which something was true."""
+    """The time intervals during which a boolean condition was true."""
 
     changes: list[float] = field(default_factory=list)
-    """Starts and ends in turn, in seconds."""
+    """The start and end times of the intervals, alternating, in seconds."""
 
     def set(self, t: float, value: bool) -> None:
-        """Record the value from this time on."""
+        """Record that the condition has this value from time `t` on."""
         if value != bool(len(self.changes) % 2):
             self.changes.append(t)
 
     def covers(self, t: float) -> bool:
-        """Return True if the time lies in a period."""
+        """Return True if the condition was true at time `t`."""
         return bool(sum(change <= t for change in self.changes) % 2)
 
     @property
     def starts(self) -> list[float]:
-        """The start of each period."""
+        """The start time of each interval, in seconds."""
         return self.changes[::2]
 
     @property
     def ends(self) -> list[float]:
-        """The end of each period that has one."""
+        """The end time of each interval, except for an interval that is still open."""
         return self.changes[1::2]
 
 
 @dataclass(slots=True)
 class ListedTask:
-    """A task on one network."""
+    """A task on an overlay network, and when each node had a service discovery entry for it."""
 
     id: str
     name: str
-    """`web.3.ID`."""
+    """The task's full name, such as `web.3.ID`."""
     service: str
     network: str
     node: str
     listed: dict[str, Periods] = field(default_factory=dict)
-    """By node, its own included."""
+    """Maps each node to the intervals in which it had a service discovery entry for this task."""
 
 
-class Knowledge:
-    """The listings of all nodes in one run."""
+class TaskListings:
+    """The history of all nodes' service discovery entries during a run."""
 
     def __init__(self, records: Iterable[Record]) -> None:
         self.tasks: dict[tuple[str, str], ListedTask] = {}
-        """By network and task id."""
+        """The listed tasks, keyed by network and task id."""
         self.attached: dict[str, dict[str, Periods]] = {}
-        """By network and node."""
+        """The periods in which a node was attached to a network, keyed by network and node."""
         self.ended: dict[str, float] = {}
-        """By task id: the end of its container."""
+        """Maps a task id to the time at which its container stopped."""
         for record in records:
             t, node = record["t"], record["node"]
             match record["kind"]:
@@ -82,35 +82,39 @@ class Knowledge:
                     nodes = self.attached.setdefault(record["network"], {})
                     nodes.setdefault(node, Periods()).set(t, True)
                 case "overlay.network":
-                    self._detach(t, node, record["network"])
+                    self._record_network_detach(t, node, record["network"])
                 case "engine.container" if record["action"] == "die":
                     self.ended.setdefault(record["task"], t)
                 case "process.crash":
-                    self._crash(t, node, containers_die=record.get("containers") is None)
+                    self._record_crash(t, node, containers_die=record.get("containers") is None)
 
-    def _crash(self, t: float, node: str, *, containers_die: bool) -> None:
+    def _record_crash(self, t: float, node: str, *, containers_die: bool) -> None:
         for network in self.attached:
-            self._detach(t, node, network)
+            self._record_network_detach(t, node, network)
         for task in self.tasks.values():
             if containers_die and task.node == node:
                 self.ended.setdefault(task.id, t)
 
-    def _detach(self, t: float, node: str, network: str) -> None:
+    def _record_network_detach(self, t: float, node: str, network: str) -> None:
         if node in self.attached[network]:
             self.attached[network][node].set(t, False)
         for task in self.tasks.values():
             if task.network == network and node in task.listed:
                 task.listed[node].set(t, False)
 
-    def status(self, task: ListedTask, node: str, t: float) -> Status | None:
-        """Return a node's view of a task; None if it rightly doesn't list it."""
+    def get_entry_status(self, task: ListedTask, node: str, t: float) -> Status | None:
+        """Return the status of a node's service discovery entry for a task at time `t`.
+
+        The result is "listed", "stale" or "missing", or None if the node has no entry and needs
+        none.
+        """
         if node in task.listed and task.listed[node].covers(t):
             return "stale" if t >= self.ended.get(task.id, inf) else "listed"
         attached = self.attached[task.network].get(node, Periods())
         return "missing" if attached.covers(t) and task.listed[task.node].covers(t) else None
 
-    def changes(self, task: ListedTask, node: str) -> list[float]:
-        """Return all times at which `status` may change."""
+    def find_change_times(self, task: ListedTask, node: str) -> list[float]:
+        """Return the times at which the status of a node's entry for a task may have changed."""
         times = [
             *task.listed.get(node, Periods()).changes,
             *task.listed[task.node].changes,

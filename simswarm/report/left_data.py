@@ -1,4 +1,4 @@
-"""Finds tasks that start without the data of their predecessor, from trace records alone.
+"""Detects rescheduled tasks that start without the volume data of the tasks that they replace.
 
     task.data: a container is created with volumes of its node
         └──> engine.container: it starts, on another node than the last task of its slot
@@ -6,7 +6,7 @@
 Volumes of the local driver and bind mounts belong to one node. Swarm copies neither, and Docker
 creates an empty volume where there is none. Tasks of global services never move.
 
-Not here: which mounts hold data of a node (`model/volumes.py`).
+Only trace records are used. `model/volumes.py` determines which mounts hold node-local data.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import Value
 
 Slot: TypeAlias = tuple[str, int]
-"""A service's name, and the number of one of its replicas."""
+"""A service name and the slot number of one of its replicas."""
 
 
-class LeftData(Value, frozen=True):
-    """A task that has started without data that an earlier task of its slot wrote."""
+class LeftBehindData(Value, frozen=True):
+    """A finding that a task started without the volume data written by the task it replaced."""
 
     t: Instant
     service: str
@@ -31,14 +31,14 @@ class LeftData(Value, frozen=True):
     node: str
     """The node that the task runs on now."""
     volumes: tuple[str, ...]
-    """Names of volumes; targets of those without a name."""
+    """The names of the affected volumes, or the mount targets of anonymous volumes."""
     folders: tuple[str, ...]
     left_on: tuple[str, ...]
-    """The nodes that have the data; empty for volumes without a name."""
+    """The nodes that still have the data; empty for anonymous volumes."""
     message: str
 
     def to_json(self) -> dict[str, Any]:
-        """Return it as JSON."""
+        """Return a JSON-serializable dictionary, with the time in seconds."""
         return {
             "at": self.t / 1e9,
             "service": self.service,
@@ -51,24 +51,24 @@ class LeftData(Value, frozen=True):
         }
 
 
-class LeftDataFinder:
-    """Follows which nodes have data of which replica."""
+class LeftBehindDataFinder:
+    """Tracks which nodes hold data of each replica, to detect data that is left behind."""
 
     def __init__(self) -> None:
         self._created: dict[str, TraceRecord] = {}
         """Task → its `task.data` record, until its container starts."""
         self._places: dict[Slot, dict[str, list[str]]] = {}
-        """Slot → volume or folder → the nodes with data of it, the latest at the end."""
+        """Slot → volume or directory → the nodes that hold its data, most recently used last."""
         self._replicas: dict[str, int] = {}
         self._jobs: dict[str, None] = {}
         """Replicated jobs, whose first slot has no number in records."""
         self._existing: dict[str, list[str]] = {}
         """Volume → the nodes that had data of it before the scenario began."""
         self._reported: dict[str, None] = {}
-        """Services whose unnamed volumes were reported."""
+        """Services whose anonymous volumes have already been reported."""
 
-    def on_record(self, record: TraceRecord) -> LeftData | None:
-        """Follow a record; return which data its task lacks, if any."""
+    def on_record(self, record: TraceRecord) -> LeftBehindData | None:
+        """Process a trace record. Return a finding if a task started without its volume data."""
         match record.kind:
             case "service.spec":
                 service = str(record.get("service"))
@@ -82,10 +82,12 @@ class LeftDataFinder:
             case "engine.container" if record.get("action") == "start":
                 data = self._created.pop(str(record.get("task")), None)
                 if data is not None and (data.get("slot") or data.get("service") in self._jobs):
-                    return self._on_start(record.t, record.node, data)
+                    return self._on_container_start(record.t, record.node, data)
         return None
 
-    def _on_start(self, t: Instant, node: str, data: TraceRecord) -> LeftData | None:
+    def _on_container_start(
+        self, t: Instant, node: str, data: TraceRecord
+    ) -> LeftBehindData | None:
         service, slot = str(data.get("service")), int(data.get("slot") or 0)
         volumes, folders, unnamed = (
             tuple(data.get(field, ())) for field in ("volumes", "folders", "unnamed")
@@ -95,22 +97,24 @@ class LeftDataFinder:
         if is_new:
             known = self._existing.items()
             places |= {name: list(nodes) for name, nodes in known if node not in nodes}
-        moved = [one for one in (*volumes, *folders) if places.get(one, [node])[-1] != node]
-        lacking = [one for one in moved if node not in places[one]]
+        moved = [mount for mount in (*volumes, *folders) if places.get(mount, [node])[-1] != node]
+        missing = [mount for mount in moved if node not in places[mount]]
         left: dict[str, None] = {}
-        for one in lacking or moved:
-            # what a returning task finds is older than its data on the nodes it used since
-            since = 0 if lacking else places[one].index(node) + 1
-            left.update(dict.fromkeys(places[one][since:]))
-        for one in (*volumes, *folders):
-            places[one] = [*(place for place in places.get(one, ()) if place != node), node]
+        for mount in missing or moved:
+            # A task that returns to a node has newer data on the nodes that it used in between.
+            since = 0 if missing else places[mount].index(node) + 1
+            left.update(dict.fromkeys(places[mount][since:]))
+        for mount in (*volumes, *folders):
+            places[mount] = [*(place for place in places.get(mount, ()) if place != node), node]
         name = service if self._replicas.get(service) == 1 else f"{service}.{slot}"
         if moved:
-            volumes = tuple(volume for volume in volumes if volume in (lacking or moved))
-            folders = tuple(folder for folder in folders if folder in (lacking or moved))
-            if lacking:
+            volumes = tuple(volume for volume in volumes if volume in (missing or moved))
+            folders = tuple(folder for folder in folders if folder in (missing or moved))
+            if missing:
                 verb = "runs on" if is_new else "has moved to"
-                message = f"{name} {verb} {node}; {_describe_missing(node, volumes, folders, left)}"
+                message = (
+                    f"{name} {verb} {node}; {_describe_missing_data(node, volumes, folders, left)}"
+                )
             else:
                 message = f"{name} is back on {node} with its earlier data in "
                 message += (
@@ -120,23 +124,25 @@ class LeftDataFinder:
             self._reported[service] = None
             volumes, folders = unnamed, ()
             message = f"each new container of {service} gets an empty volume at "
-            message += f"{_join_names(unnamed)}, because that volume has no name"
+            message += f"{_join_names(unnamed)}, because the volume is anonymous"
         else:
             return None
-        return LeftData(t, service, slot, node, volumes, folders, tuple(left), message)
+        return LeftBehindData(t, service, slot, node, volumes, folders, tuple(left), message)
 
 
-def _describe_missing(
+def _describe_missing_data(
     node: str, volumes: Sequence[str], folders: Sequence[str], left: Iterable[str]
 ) -> str:
-    """Say which data of a task isn't on its node, but on those in `left`."""
+    """Describe the volumes and directories whose data was left on the nodes in `left`."""
     parts = []
     if volumes:
         many = len(volumes) > 1
         what = f"volumes {_join_names(volumes)} are" if many else f"volume {volumes[0]} is"
         parts.append(f"its {what} on {_join_names(left)}")
     if folders:
-        parts.append(f"it uses {_join_names(folders)} of {node}, not of {_join_names(left)}")
+        parts.append(
+            f"it now mounts {_join_names(folders)} on {node} instead of {_join_names(left)}"
+        )
     return ", and ".join(parts)
 
 
@@ -146,8 +152,8 @@ def _join_names(names: Iterable[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def left_data(records: Iterable[TraceRecord]) -> list[LeftData]:
+def find_left_behind_data(records: Iterable[TraceRecord]) -> list[LeftBehindData]:
     """Return every task of a run that has started without its predecessor's data."""
-    finder = LeftDataFinder()
-    found = (finder.on_record(record) for record in records)
-    return [one for one in found if one is not None]
+    finder = LeftBehindDataFinder()
+    findings = (finder.on_record(record) for record in records)
+    return [finding for finding in findings if finding is not None]

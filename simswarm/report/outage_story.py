@@ -1,6 +1,6 @@
-"""Tells the outages of flows: each cause once, and the end.
+"""Adds the outages of traffic flows to the story: one line for each cause, and one for recovery.
 
-Not here: finding outages (`runner/outages.py`), explaining one request (`request.py`).
+Outages are detected in `runner/outages.py`. A single request is explained in `request.py`.
 """
 
 from __future__ import annotations
@@ -12,38 +12,42 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
 
-class OutageStory:
-    """Turns `traffic.state` records into lines."""
+class OutageNarrator:
+    """Converts `traffic.state` records to story lines."""
 
-    def __init__(self, say: Callable[[Instant, str, str], None]) -> None:
-        """`say` takes a time, a text, and the id of the event that caused it."""
-        self._say = say
-        self._told: defaultdict[str, set[str]] = defaultdict(set)
-        """By flow: the causes of its present outage."""
+    def __init__(self, add_line: Callable[[Instant, str, str], None]) -> None:
+        """Store the callback `add_line`, which takes a time, a sentence and an event id."""
+        self._add_line = add_line
+        self._reported_causes: defaultdict[str, set[str]] = defaultdict(set)
+        """Maps each flow to the causes already reported for its current outage."""
         self._began: dict[str, Instant] = {}
-        """By flow: the beginning of its present outage."""
+        """Maps each flow to the start time of its current outage."""
 
     def on_record(self, record: TraceRecord) -> None:
-        """Tell the beginning of an outage, another cause of it, or its end."""
+        """Add a story line when an outage starts, gains a new cause, or ends."""
         since = record.t - round(record.get("age") * SECOND)
         flow = record.get("flow")
-        subject, told = _subject(record), self._told[flow]
+        subject, reported = _describe_flow(record), self._reported_causes[flow]
         began = self._began.setdefault(flow, since)
         if record.get("state") == "ok":
-            told.clear()
+            reported.clear()
             del self._began[flow]
-            self._say(since, f"{subject} succeed again: {_losses(record, since - began)}", "")
+            self._add_line(
+                since,
+                f"{subject} succeed again: {_describe_failed_requests(record, since - began)}",
+                "",
+            )
             return
         error = record.get("message")
         cause = record.get("cause") or error
-        if cause not in told:
-            told.add(cause)
+        if cause not in reported:
+            reported.add(cause)
             why = error if cause == error else f"{cause} ({error})"
-            self._say(since, f"{subject} fail: {why}", "")
+            self._add_line(since, f"{subject} fail: {why}", "")
 
 
-def _losses(record: TraceRecord, length: Duration) -> str:
-    """Count the failed requests of an outage that lasted for `length`."""
+def _describe_failed_requests(record: TraceRecord, length: Duration) -> str:
+    """Describe how many requests failed in an outage that lasted for `length`."""
     failed, duration = record.get("failed"), record.get("duration")
     if not duration:
         return f"{failed} failed"
@@ -52,8 +56,8 @@ def _losses(record: TraceRecord, length: Duration) -> str:
     return f"{failed} failed within {duration:.1f} s"
 
 
-def _subject(record: TraceRecord) -> str:
-    """Name the requests of a flow: `customers of web`, `requests to web via vip`."""
+def _describe_flow(record: TraceRecord) -> str:
+    """Return a readable name for a traffic flow, such as `requests to web via vip`."""
     flow, service = str(record.get("flow")), record.get("service")
     if " via " in flow:  # the default name
         return f"requests to {flow.removesuffix(' via ingress')}"

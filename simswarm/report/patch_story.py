@@ -1,6 +1,7 @@
-"""Tells the action `patch` in three sentences a node, in place of the usual ones about that node.
+"""Summarises the `patch` action (rolling maintenance) in three story sentences per node.
 
-Not here: elections, failing tasks and failing requests, which are told as always (`story.py`).
+These replace the usual sentences about that node. Elections, failing tasks and failing requests are
+still reported by `story.py`.
 """
 
 from __future__ import annotations
@@ -8,21 +9,21 @@ from __future__ import annotations
 from simswarm.swarm.base.trace import TraceRecord
 
 _AVAILABILITY = {
-    "active": "takes tasks again",
+    "active": "accepts tasks again",
     "pause": "is paused again",
     "drain": "stays drained",
 }
 
 
-class PatchTelling:
-    """Follows the nodes that are being patched."""
+class PatchNarrator:
+    """Describes the progress of rolling node maintenance (the `patch` action) for the story."""
 
     def __init__(self) -> None:
         self.nodes: set[str] = set()
         self._shutting_down: set[str] = set()
 
-    def sentence(self, record: TraceRecord) -> str:
-        """Return the sentence for a record of the kind `patch.step`; empty if it needs none."""
+    def describe_step(self, record: TraceRecord) -> str:
+        """Return the sentence for a `patch.step` record, or an empty string if it needs none."""
         node = record.node
         match record.get("step"):
             case "drain":
@@ -30,12 +31,13 @@ class PatchTelling:
                 return f"patch: {node} is drained"
             case "shutdown":
                 self._shutting_down.add(node)
-                return f"patch: {node} is empty, and is switched off for {record.get('down'):g} s"
+                downtime = record.get("down")
+                return f"patch: {node} has no tasks left, and is powered off for {downtime:g} s"
             case "back":
                 self._shutting_down.discard(node)
                 return f"patch: {node} is back and {_AVAILABILITY[record.get('availability')]}"
             case "skipped":
-                return f"patch: {node} is {record.get('message')}, and is left out"
+                return f"patch: {node} is {record.get('message')}, and is skipped"
             case "complete":
                 return "the patch is complete"
             case "done" | "stopped":
@@ -43,8 +45,8 @@ class PatchTelling:
                 self._shutting_down.discard(node)
         return str(record.get("message", ""))
 
-    def implies(self, record: TraceRecord) -> bool:
-        """True if a record says only what the sentences of a patch imply."""
+    def is_redundant(self, record: TraceRecord) -> bool:
+        """Return True if a record is a routine effect of patching that needs no line of its own."""
         match record.kind:
             case "process.crash":
                 return record.node in self.nodes and record.get("reason") == "shutdown"

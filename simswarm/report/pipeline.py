@@ -1,4 +1,4 @@
-"""Writes results for pipelines: as JUnit XML, and as annotations of GitHub Actions.
+"""Formats results for CI pipelines, as JUnit XML or as GitHub Actions annotations.
 
 Source: GitHub's documentation, "Workflow commands for GitHub Actions".
 """
@@ -27,31 +27,31 @@ class Outcome(NamedTuple):
     place: Place | None = None
 
 
-def of_problem(problem: Problem) -> Outcome:
-    """Return the outcome for an error or a warning about a file."""
+def problem_to_outcome(problem: Problem) -> Outcome:
+    """Convert a validation error or warning in an input file to a CI test outcome."""
     name = f"{problem.code} at {problem.file}:{problem.line}:{problem.column}"
     message = "\n".join(filter(None, (problem.message, problem.hint)))
     place = Place(problem.file, problem.line, problem.column)
     return Outcome(name, "failed" if problem.is_error else "warning", message, place)
 
 
-def junit(suite: str, outcomes: Sequence[Outcome]) -> str:
-    """Return a test suite. A warning is a test that passes with an output."""
-    statuses = [one.status for one in outcomes]
+def format_junit_xml(suite: str, outcomes: Sequence[Outcome]) -> str:
+    """Return the outcomes as JUnit XML. A warning becomes a passing test with output."""
+    statuses = [outcome.status for outcome in outcomes]
     counts: dict[str, Status] = {"failures": "failed", "errors": "undecided", "skipped": "skipped"}
     totals = {key: str(statuses.count(status)) for key, status in counts.items()}
     totals["tests"] = str(len(outcomes))
     root = ElementTree.Element("testsuites", totals)
     tests = ElementTree.SubElement(root, "testsuite", totals, name=printable(suite))
-    for one in outcomes:
+    for outcome in outcomes:
         case = ElementTree.SubElement(tests, "testcase", classname=printable(suite))
-        case.set("name", printable(one.name))
-        if one.place is not None:
-            case.attrib |= {"file": printable(one.place.file), "line": str(one.place.line)}
-        message = printable(one.message)
-        if one.status in _ELEMENTS:
+        case.set("name", printable(outcome.name))
+        if outcome.place is not None:
+            case.attrib |= {"file": printable(outcome.place.file), "line": str(outcome.place.line)}
+        message = printable(outcome.message)
+        if outcome.status in _ELEMENTS:
             summary = message.partition("\n")[0]
-            ElementTree.SubElement(case, _ELEMENTS[one.status], message=summary).text = message
+            ElementTree.SubElement(case, _ELEMENTS[outcome.status], message=summary).text = message
         elif message:
             ElementTree.SubElement(case, "system-out").text = message
     ElementTree.indent(root)
@@ -60,20 +60,26 @@ def junit(suite: str, outcomes: Sequence[Outcome]) -> str:
     return re.sub(r"\n(?! *<)", "&#10;", ElementTree.tostring(root).decode("ascii"))
 
 
-def github_annotations(outcomes: Sequence[Outcome]) -> Iterator[str]:
-    """Yield a workflow command for each outcome that needs attention."""
-    for one in outcomes:
-        if one.status in _LEVELS:
-            place = {} if one.place is None else {"file": one.place.file, "line": one.place.line}
-            pairs = (
-                f"{key}={_property(value)}" for key, value in (place | {"title": one.name}).items()
+def format_github_annotations(outcomes: Sequence[Outcome]) -> Iterator[str]:
+    """Yield a GitHub Actions annotation for each failure, undecided result and warning."""
+    for outcome in outcomes:
+        if outcome.status in _LEVELS:
+            place = (
+                {}
+                if outcome.place is None
+                else {"file": outcome.place.file, "line": outcome.place.line}
             )
-            yield f"::{_LEVELS[one.status]} {','.join(pairs)}::{_data(one.message)}"
+            pairs = (
+                f"{key}={_escape_github_property(value)}"
+                for key, value in (place | {"title": outcome.name}).items()
+            )
+            escaped_message = _escape_github_message(outcome.message)
+            yield f"::{_LEVELS[outcome.status]} {','.join(pairs)}::{escaped_message}"
 
 
-def _data(text: str) -> str:
+def _escape_github_message(text: str) -> str:
     return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
 
 
-def _property(value: object) -> str:
-    return _data(str(value)).replace(":", "%3A").replace(",", "%2C")
+def _escape_github_property(value: object) -> str:
+    return _escape_github_message(str(value)).replace(":", "%3A").replace(",", "%2C")

@@ -1,6 +1,7 @@
-"""The figures that need only the trace of one run and its end in seconds, by their kind.
+"""Maps plot names such as `tasks` and `roles` to the functions that draw them from a trace.
 
-They loop over the records more than once: pass a list or a bundle, not an iterator.
+Each function takes the trace records and the run's end time in seconds. It iterates over the
+records more than once: pass a list or a bundle, not an iterator.
 """
 
 from __future__ import annotations
@@ -8,15 +9,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from simswarm.report.figure import Drawing
-from simswarm.report.gossip_plots import spread, stale_entries, views
-from simswarm.report.timeline import Record, exposure, failed_requests, roles, running_tasks
+from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
+from simswarm.report.timeline import (
+    Record,
+    plot_failed_requests,
+    plot_raft_roles,
+    plot_running_tasks,
+    plot_secret_exposure,
+)
 
 PLOTS: dict[str, Callable[[Iterable[Record], float], Drawing]] = {
-    "tasks": running_tasks,
-    "roles": roles,
-    "requests": failed_requests,
-    "exposure": exposure,
-    "spread": spread,
-    "views": views,
-    "stale": stale_entries,
+    "tasks": plot_running_tasks,
+    "roles": plot_raft_roles,
+    "requests": plot_failed_requests,
+    "exposure": plot_secret_exposure,
+    "spread": plot_propagation,
+    "views": plot_node_views,
+    "stale": plot_stale_entries,
 }

@@ -1,10 +1,10 @@
 """Samples of durations, and plots of their distribution (ECDF).
 
 If a run ended before a leader was elected, the duration is known only to be longer than the run.
-Such values are right-censored: they count in every share, and the distribution function
+Such values are right-censored: they count towards the sample size, and the distribution function
 (Kaplan-Meier) stays below 1.
 
-Source: E. Kaplan, P. Meier, 1958; E. Wilson, 1927, for shares.
+Source: E. Kaplan, P. Meier, 1958; E. Wilson, 1927, for proportions.
 """
 
 from __future__ import annotations
@@ -16,28 +16,32 @@ from itertools import accumulate
 from math import ceil, exp, floor, inf, lgamma, log, sqrt
 from statistics import NormalDist
 
-from simswarm.report.figure import Cell, Drawing, line_style, new_figure
+from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 
 
 class Sample(Value, frozen=True):
-    """Durations in seconds: those that were `reached`, and lower bounds (`waited`) of the rest."""
+    """A sample of measured durations in seconds, one per simulation run.
+
+    `reached` holds the exact values. `waited` holds lower bounds for the runs that ended before the
+    awaited event occurred (right-censored values).
+    """
 
     reached: tuple[float, ...]
     waited: tuple[float, ...] = ()
     partial: int = 0
-    """The number of runs that ended before the measurement did. None of them is in `reached`."""
+    """The number of runs that ended too early to complete the measurement."""
     unmeasured: int = 0
     """The number of runs with nothing to measure, such as those whose fault never happened."""
 
     @property
     def size(self) -> int:
-        """The number of all runs, censored ones included."""
+        """The number of measured runs, including censored runs."""
         return len(self.reached) + len(self.waited)
 
     def curve(self) -> tuple[list[float], list[float]]:
-        """Return the distribution function: times in seconds, each with a share between 0 and 1."""
+        """Return the distribution function: times in seconds, and cumulative fractions of runs."""
         reached, censored = Counter(self.reached), Counter(self.waited)
         instants = sorted(reached.keys() | censored.keys())
         shares: list[float] = []
@@ -51,7 +55,7 @@ class Sample(Value, frozen=True):
         return instants, shares
 
     def quantile(self, share: float) -> float | None:
-        """Return the time by which this share of runs got there; None if too few did."""
+        """Return the quantile for the fraction `share`, or None if too few runs have a value."""
         if not self.reached:
             return None
         instants, shares = self.curve()
@@ -60,20 +64,24 @@ class Sample(Value, frozen=True):
         return instants[position] if position < len(instants) else None
 
     def quantile_bound(self, share: float) -> float | None:
-        """Return a lower bound of a quantile that is censored; None for any other quantile."""
+        """Return a lower bound for a censored quantile, or None if it is not censored."""
         if not self.waited or self.quantile(share) is not None:
             return None
         return sorted(self.reached + self.waited)[ceil(share * self.size - 1e-9) - 1]
 
     def format_quantile(self, share: float, digits: int = 2) -> str:
-        """Return a quantile as `12.34`, as `> 55 s` if it is censored, or `-` without any run."""
+        """Format a quantile as `12.34`, as `> 55 s` if censored, or as `-` if there are no runs."""
         if (bound := self.quantile_bound(share)) is not None:
             return format_bound(bound)
         value = self.quantile(share)
         return "-" if value is None else f"{value:.{digits}f}"
 
     def quantile_columns(self, percents: Iterable[int]) -> dict[str, float | None]:
-        """Return two numeric columns per quantile: `p90` if it is known, else `p90_above`."""
+        """Return table columns for the given percentiles, by column name.
+
+        Each percentile has two columns, such as `p90` for the exact value and `p90_above` for the
+        lower bound of a censored value. A column that does not apply is None.
+        """
         columns = {}
         for percent in percents:
             columns[f"p{percent}"] = self.quantile(percent / 100)
@@ -81,7 +89,7 @@ class Sample(Value, frozen=True):
         return columns
 
     def describe_unknown(self) -> list[str]:
-        """Count the runs without an exact value, for a figure: `2 runs > 55 s`, `1 partial`."""
+        """Return legend labels for the censored, partial and unmeasured runs: `2 runs > 55 s`."""
         counts = {"partial": self.partial, "not measured": self.unmeasured}
         parts = [f"{count} {label}" for label, count in counts.items() if count]
         if self.waited:
@@ -91,17 +99,19 @@ class Sample(Value, frozen=True):
     def quantile_interval(self, share: float, confidence: float = 0.95) -> tuple[float, float]:
         """Return a confidence interval of a quantile, from order statistics; 0 < `share` < 1.
 
-        It assumes no distribution. A censored run counts with the time that it waited for the lower
-        end, and as infinite for the upper end. Too few runs give the ends 0 and infinity.
+        It assumes no distribution. A censored run counts as its lower bound for the lower limit,
+        and as infinite for the upper limit. With too few runs, the limits are 0 and infinity.
         """
         risk = (1 - confidence) / 2
         earliest = [0.0, *sorted(self.reached + self.waited)]
         latest = [inf] * (1 + len(self.waited)) + sorted(self.reached, reverse=True)
-        return earliest[_rank(self.size, share, risk)], latest[_rank(self.size, 1 - share, risk)]
+        return earliest[_find_confidence_rank(self.size, share, risk)], latest[
+            _find_confidence_rank(self.size, 1 - share, risk)
+        ]
 
     @property
-    def words(self) -> str:
-        """Three quantiles, and the numbers of runs without a value, as one line."""
+    def summary(self) -> str:
+        """A one-line summary: p50, p90, p99, and the numbers of runs without an exact value."""
         parts = [f"p{percent} {self.format_quantile(percent / 100)}" for percent in (50, 90, 99)]
         if self.waited:
             runs = plural(self.size, "run")
@@ -114,18 +124,18 @@ class Sample(Value, frozen=True):
 
 
 def format_bound(seconds: float) -> str:
-    """Return a lower bound as `> 55 s`, rounded down so that it remains true."""
+    """Format a lower bound as `> 55 s`, rounding down to a tenth of a second."""
     return f"> {floor(seconds * 10) / 10:.10g} s"
 
 
-def censoring_notes(samples: Iterable[Sample]) -> list[str]:
-    """Return the line that explains `> N s` if any of the samples is censored, else no line."""
+def build_censoring_notes(samples: Iterable[Sample]) -> list[str]:
+    """Return a footnote that explains the `> N s` notation, or [] if no value is censored."""
     if not any(sample.waited for sample in samples):
         return []
     return ["> N s: still unknown when the run ended; set a later `until` to measure longer"]
 
 
-def largest_shown(samples: Sequence[Sample], limits: Sequence[float]) -> float:
+def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[float]) -> float:
     """Return the largest value that a figure's axis must include.
 
     Lower bounds far beyond all known values are left out, because they would squeeze the known
@@ -139,19 +149,24 @@ def largest_shown(samples: Sequence[Sample], limits: Sequence[float]) -> float:
     return max([*known, *bounds, *limits], default=0.0)
 
 
-def _rank(size: int, share: float, risk: float) -> int:
-    """Return the highest rank, counted from 1, whose value exceeds the true quantile with a
-    probability of at most `risk`; 0 if there is none."""
+def _find_confidence_rank(size: int, share: float, risk: float) -> int:
+    """Return the rank of the order statistic that is a lower confidence limit of a quantile.
 
-    def binomial(count: int) -> float:
+    This is the highest rank, counted from 1, whose value exceeds the true quantile with a
+    probability of at most `risk`. The result is 0 if there is no such rank.
+    """
+
+    def binomial_probability(count: int) -> float:
         ways = lgamma(size + 1) - lgamma(count + 1) - lgamma(size - count + 1)
         return exp(ways + count * log(share) + (size - count) * log(1 - share))
 
-    return bisect_right(list(accumulate(map(binomial, range(size)))), risk)
+    return bisect_right(list(accumulate(map(binomial_probability, range(size)))), risk)
 
 
-def share_interval(count: int, total: int, confidence: float = 0.95) -> tuple[float, float]:
-    """Return the interval of the true share if `count` of `total` were observed (Wilson)."""
+def compute_wilson_interval(
+    count: int, total: int, confidence: float = 0.95
+) -> tuple[float, float]:
+    """Return the Wilson confidence interval for a proportion of `count` out of `total`."""
     z = NormalDist().inv_cdf((1 + confidence) / 2)
     middle = count + z * z / 2
     reach = z * sqrt(count * (total - count) / total + z * z / 4)
@@ -163,28 +178,34 @@ def share_interval(count: int, total: int, confidence: float = 0.95) -> tuple[fl
 def ecdf(
     title: str, unit: str, samples: Mapping[str, Sample], limits: Sequence[float] = ()
 ) -> Drawing:
-    """Plot one curve per sample; `samples` maps the text of the legend to data, in the order of the
-    curves. `unit` is the title of the horizontal axis, on which `limits` are marked. A curve
-    with censored runs ends in an arrowhead, and is not drawn beyond their lower bounds.
+    """Plot the empirical cumulative distribution function of each sample.
+
+    A curve with censored runs ends in an arrowhead, and is not drawn beyond their lower bounds.
+
+    Args:
+        title: The title of the figure.
+        unit: The label of the horizontal axis.
+        samples: Maps each legend label to its data, in drawing order.
+        limits: Values to mark with vertical lines.
 
     Raises:
-        ValueError: there is nothing to draw.
+        ValueError: All samples are empty.
     """
     if not any(sample.size for sample in samples.values()):
-        raise ValueError("no run has a value: there is nothing to draw")
+        raise ValueError("there is nothing to draw: no run produced a measurement")
     figure, axes = new_figure(title)
-    edge = 1.1 * largest_shown(list(samples.values()), limits)
+    edge = 1.1 * compute_axis_maximum(list(samples.values()), limits)
     rows: list[dict[str, Cell]] = []
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
-        colour, dash = line_style(number)
-        words = f"{name} ({', '.join([plural(sample.size, 'run'), *sample.describe_unknown()])})"
+        colour, dash = get_line_style(number)
+        label = f"{name} ({', '.join([plural(sample.size, 'run'), *sample.describe_unknown()])})"
         # later curves are thinner, so that equal ones don't hide each other
         width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
         first = instants[0] if sample.reached else 0.0
         corners = [first, *(min(instant, edge) for instant in instants)], [0, *shares]
         axes.step(
-            *corners, where="post", color=colour, linestyle=dash, linewidth=width, label=words
+            *corners, where="post", color=colour, linestyle=dash, linewidth=width, label=label
         )
         if sample.waited and shares[-1] < 1:
             axes.plot(corners[0][-1], shares[-1], ">", color=colour)
@@ -196,11 +217,11 @@ def ecdf(
     for limit in limits:
         axes.axvline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
     axes.set_xlabel(unit)
-    axes.set_ylabel("share of runs with at most this value")
+    axes.set_ylabel("cumulative fraction of runs")
     axes.set_ylim(-0.02, 1.02)
     axes.grid(alpha=0.3)
     legend = figure.legend(
-        title="".join(censoring_notes(samples.values())),
+        title="".join(build_censoring_notes(samples.values())),
         title_fontsize=9,
         alignment="left",
         frameon=False,
@@ -211,8 +232,8 @@ def ecdf(
     return Drawing(figure, ("sample", "seconds", "share", "censored"), rows)
 
 
-def quantile_rows(samples: Mapping[str, Sample]) -> list[dict[str, Cell]]:
-    """Return a row per sample: the number of runs, the censored ones, and quantiles in seconds."""
+def build_quantile_rows(samples: Mapping[str, Sample]) -> list[dict[str, Cell]]:
+    """Return one table row per sample, with its run counts and its quantiles in seconds."""
     rows: list[dict[str, Cell]] = []
     for name, sample in samples.items():
         row: dict[str, Cell] = {"sample": name, "runs": sample.size, "censored": len(sample.waited)}

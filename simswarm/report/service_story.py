@@ -1,9 +1,9 @@
-"""Summarises a run's trace records of services, secrets and configs in a few sentences.
+"""Summarises the trace records about services and secrets in a few story sentences.
 
-Records of one service in quick succession (its tasks are scaled, replaced, started) form a burst,
-and one sentence tells its result.
+Records of one service in quick succession (its tasks are scaled, replaced or started) form a burst,
+and a single sentence reports the result of the burst.
 
-Not here: the rest of the story (`story.py`).
+The rest of the story is implemented in `story.py`.
 """
 
 from __future__ import annotations
@@ -13,262 +13,283 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from simswarm.docker.units import plain_image
+from simswarm.docker.units import strip_image_digest
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
 
-BURST: Duration = 500 * MILLISECOND
-"""Records within this time belong to the same burst."""
-SETTLING: Duration = 100 * MILLISECOND
-"""A task's failure and its replacement are an entry or two apart in the log, so a service must keep
-its state for this long before the story says that all tasks run."""
-LASTING: Duration = 5 * SECOND
-"""The time that a task must wait for a reason before the story gives it."""
-REPEATS = 5
-RECENT = 10_000
-"""Number of task changes that can be undone, if the managers that had committed them are lost."""
+BURST_WINDOW: Duration = 500 * MILLISECOND
+"""The time window within which a service's task changes are summarized together."""
+SETTLING_TIME: Duration = 100 * MILLISECOND
+"""The time for which a service must be unchanged before the story reports that all tasks run.
+
+A task's failure and its replacement are one or two log entries apart, and the state in between
+would be misleading.
+"""
+MIN_BLOCKED_TIME: Duration = 5 * SECOND
+"""The time for which a task must be blocked before the story reports the reason."""
+MAX_REPEATS = 5
+"""The maximum number of similar story lines per service. Further lines are suppressed."""
+UNDO_LOG_SIZE = 10_000
+"""The number of recent task changes kept for rollback after a forced new cluster."""
 ENDED = ("complete", "failed", "rejected")
 LIVE = ("new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running")
 
 
-Say: TypeAlias = Callable[[Instant, str], None]
-"""Adds a sentence to the story, perhaps for an earlier time than that of the last one."""
+AddLine: TypeAlias = Callable[[Instant, str], None]
+"""A callback that adds a sentence to the story. Calls need not be in chronological order."""
 
 
 @dataclass(slots=True, eq=False)
 class _ServiceState:
-    """The state of one service in the story."""
+    """The task counts and unreported changes that the narrator tracks for one service."""
 
     name: str
     tasks: dict[str, tuple[str, str]] = field(default_factory=dict)
     """Task → (state, desired state)."""
     wanted: int = 0
-    """Number of tasks that should run and haven't ended."""
+    """The number of tasks that should be running and have not terminated."""
     running: int = 0
-    """Number of tasks that run and should."""
+    """The number of tasks whose state and desired state are both `running`."""
     settled: bool = False
     is_job: bool = False
     completed: int = 0
     """Number of a job's complete tasks."""
     updating: bool = False
     burst_at: Instant | None = None
-    told_wanted: int | None = 0
-    """The last number of tasks that the story named. None: the next number isn't reported."""
+    reported_wanted: int | None = 0
+    """The desired task count that was last reported. None suppresses the next report."""
     spec_at: Instant = 0
     """The time at which an operator last changed the service."""
     last_end: Instant = 0
     """The time at which a task last ended."""
-    given_up: tuple[int, int] | None = None
-    """The number of tasks before and after some ended without a restart. Reported at the end,
-    because they may still be restarted."""
+    not_restarted: tuple[int, int] | None = None
+    """The task counts before and after some tasks terminated without being restarted.
+
+    This is reported at the end of the run, because the tasks may still be restarted until then.
+    """
     failures: int = 0
     reasons: dict[str, None] = field(default_factory=dict)
     waits: dict[str, tuple[Instant, str]] = field(default_factory=dict)
-    """Task that waits → since when, and the reason, until the story has told it."""
+    """Maps each blocked task that is not yet reported to the time and reason of its blocking."""
     runs: int = 0
 
     def set_task(self, id: str, state: str, desired: str) -> None:
         """Record a task's state."""
         self.forget(id)
         self.tasks[id] = (state, desired)
-        self._count(state, desired, 1)
+        self._update_task_counts(state, desired, 1)
 
     def forget(self, id: str) -> None:
-        """Forget a deleted task."""
+        """Remove a task from the counts, if it is known."""
         known = self.tasks.pop(id, None)
         if known is not None:
-            self._count(*known, -1)
+            self._update_task_counts(*known, -1)
 
-    def _count(self, state: str, desired: str, sign: int) -> None:
+    def _update_task_counts(self, state: str, desired: str, sign: int) -> None:
         if self.is_job:
             self.wanted += sign * (desired in ("ready", "complete") and state in LIVE)
             self.completed += sign * (state == "complete")
         elif desired in ("ready", "running"):
-            # A task that ends during its restart delay is replaced when that is over.
+            # A task that ends during its restart delay is replaced when the delay expires.
             self.wanted += sign * (state in LIVE or desired == "ready")
             self.running += sign * (state == desired == "running")
 
 
-class ServiceTelling:
-    """Reports changes of services and their tasks."""
+class ServiceNarrator:
+    """Converts changes of services and their tasks to story sentences."""
 
-    def __init__(self, say: Say) -> None:
-        self._say = say
-        self._names: dict[str, str] = {}
+    def __init__(self, add_line: AddLine) -> None:
+        self._add_line = add_line
+        self._task_names: dict[str, str] = {}
         """Task id → the name in the story."""
-        self._places: dict[str, dict[str, None]] = {}
-        """Node name → tasks that should be there."""
+        self._tasks_by_node: dict[str, dict[str, None]] = {}
+        """Node name → the ids of the tasks that should run on that node."""
         self._services: dict[str, _ServiceState] = {}
         self._waiting: dict[str, None] = {}
-        """Services whose tasks wait for a reason that may soon be over."""
+        """Services with blocked tasks whose reasons have not been reported yet."""
         self._open: dict[str, None] = {}
         """Services with a burst in progress."""
         self._changed: dict[str, Instant] = {}
         """Services to check when all records of this change have been read."""
-        self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(maxlen=RECENT)
-        """Entry, service, task, and the task's previous state."""
+        self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(
+            maxlen=UNDO_LOG_SIZE
+        )
+        """The undo log: Raft index, service, task, and the task's previous state."""
         self._healthy: dict[str, None] = {}
         """Tasks whose containers have passed their health checks."""
         self._unhealthy: dict[str, str] = {}
-        """Task whose container has failed its health check → the words for that."""
+        """Task whose container failed its health check → a description of the failure."""
         self._needs: dict[str, TraceRecord] = {}
-        """Task → the last record of a service that it needed in vain."""
+        """Task → the latest record about a dependency that the task could not reach."""
         self._up = False
         self.is_brief = False
-        """True while tasks are expected to move: only what an operator asks for is counted."""
+        """True while tasks are expected to move; only an operator's scaling is reported then."""
 
-    def swarm_is_up(self) -> None:
-        """Treat the present state as known: the story begins after it."""
+    def reset_baseline(self) -> None:
+        """Use the current state as the baseline: only later changes are reported."""
         self._up = True
         for service in self._services.values():
-            service.told_wanted = service.wanted
+            service.reported_wanted = service.wanted
             service.settled = service.running == service.wanted
             service.failures = service.runs = 0
-            service.burst_at = service.given_up = None
+            service.burst_at = service.not_restarted = None
             service.reasons.clear()
             service.waits.clear()
         self._open.clear()
         self._changed.clear()
 
-    def take_back(self, known: int) -> None:
-        """Undo the changes after this entry, which were lost with their managers."""
-        while self._undo and self._undo[-1][0] > known:
+    def roll_back(self, last_index: int) -> None:
+        """Undo the task changes after Raft index `last_index`, which a forced new cluster lost."""
+        while self._undo and self._undo[-1][0] > last_index:
             _, name, task, before = self._undo.pop()
-            service = self._service(name)
+            service = self._get_service_state(name)
             if before is None:
                 service.forget(task)
             else:
                 service.set_task(task, *before)
-            service.told_wanted = service.wanted
+            service.reported_wanted = service.wanted
             service.settled = service.running == service.wanted
             self._open.pop(name, None)
             self._changed.pop(name, None)
 
-    def catch_up(self, now: Instant) -> None:
-        """Report the bursts that are over by now, and reasons that have lasted."""
+    def report_due_changes(self, now: Instant) -> None:
+        """Add the overdue story lines: finished bursts of task changes, and long-blocked tasks."""
         for name in list(self._waiting):
-            self._tell_reasons(self._services[name], now - LASTING)
+            self._report_blocked_tasks(self._services[name], now - MIN_BLOCKED_TIME)
         for name, t in list(self._changed.items()):
-            if now - t > SETTLING:
+            if now - t > SETTLING_TIME:
                 del self._changed[name]
-                self._look(self._services[name], t)
+                self._report_convergence(self._services[name], t)
         for name in list(self._open):
             service = self._services[name]
             assert service.burst_at is not None
-            if now - service.burst_at > BURST:
-                self._close(service)
+            if now - service.burst_at > BURST_WINDOW:
+                self._end_task_change_burst(service)
 
     def close(self) -> None:
-        """Report what is left at the end of the run."""
+        """Report all pending changes at the end of the run."""
         for name in list(self._waiting):
-            self._tell_reasons(self._services[name], None)
+            self._report_blocked_tasks(self._services[name], None)
         for name, t in self._changed.items():
-            self._look(self._services[name], t)
+            self._report_convergence(self._services[name], t)
         for name in list(self._open):
-            self._close(self._services[name])
+            self._end_task_change_burst(self._services[name])
         for service in self._services.values():
-            if service.given_up is not None:
-                before, left = service.given_up
+            if service.not_restarted is not None:
+                before, left = service.not_restarted
                 at = service.last_end
-                ended = "what ended is" if before - left > 1 else "the one that ended is"
-                self._say(at, f"{service.name} {before} -> {_tasks(left)}: {ended} not restarted")
+                ended = "the exited tasks are" if before - left > 1 else "the exited task is"
+                self._add_line(
+                    at,
+                    f"{service.name} {before} -> {_format_task_count(left)}: {ended} not restarted",
+                )
 
-    def tasks_on(self, node: str) -> int:
+    def count_tasks_on_node(self, node: str) -> int:
         """Return the number of tasks that should be on a node."""
-        return len(self._places.get(node, {}))
+        return len(self._tasks_by_node.get(node, {}))
 
     def on_task(self, record: TraceRecord) -> None:
-        """Follow a change of a task's state or desired state."""
-        service = self._service(str(record.get("service", "")))
+        """Process a change of a task's state or desired state."""
+        service = self._get_service_state(str(record.get("service", "")))
         service.burst_at = record.t if service.burst_at is None else service.burst_at
         self._open[service.name] = None
         state, desired = str(record.get("to")), str(record.get("desired"))
         id = str(record.get("task"))
-        self._note(service, record, id)
+        self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.set_task(id, state, desired)
-        self._names[id] = name_of(record)
-        here = self._places.setdefault(str(record.get("assigned")), {})
+        self._task_names[id] = format_task_name(record)
+        node_tasks = self._tasks_by_node.setdefault(str(record.get("assigned")), {})
         if state in LIVE and desired in ("ready", "running", "complete"):
-            here[id] = None
+            node_tasks[id] = None
         else:
-            here.pop(id, None)
+            node_tasks.pop(id, None)
         if state != record.get("from") and state in ENDED:
             service.last_end = record.t
             if state != "complete" or not service.is_job:
-                self._ended(service, record)
+                self._report_task_exit(service, record)
         self._changed[service.name] = record.t
 
     def on_health(self, record: TraceRecord) -> None:
-        """Follow a container's health: one that is stopped as unhealthy may still exit with 0."""
+        """Record a health check result, so that the container's later exit can be explained."""
         id = str(record.get("task"))
         if record.get("healthy"):
             self._healthy[id] = None
             self._unhealthy.pop(id, None)
             return
-        state, _ = self._service(str(record.get("service", ""))).tasks.get(id, ("", ""))
+        state, _ = self._get_service_state(str(record.get("service", ""))).tasks.get(id, ("", ""))
         if id in self._healthy or state == "running":
-            words = f"turns unhealthy on {record.node}: it fails its health check and is stopped"
+            description = (
+                f"turns unhealthy on {record.node}: it fails its health check and is stopped"
+            )
         else:
-            words = f"is unhealthy on {record.node}: it never passed a health check and is stopped"
+            description = (
+                f"is unhealthy on {record.node}: it never passed a health check and is stopped"
+            )
         need = self._needs.get(id)
-        if need is not None and record.t - need.t <= BURST:
-            words += f"; {_missing(need)}"
-        self._unhealthy[id] = words
+        if need is not None and record.t - need.t <= BURST_WINDOW:
+            description += f"; {_describe_dependency(need)}"
+        self._unhealthy[id] = description
 
-    def on_needs(self, record: TraceRecord) -> None:
-        """Note the service for want of which a container exits or fails a health check."""
+    def on_unreachable_dependency(self, record: TraceRecord) -> None:
+        """Record the unreachable dependency that made a container exit or fail a health check."""
         self._needs[str(record.get("task"))] = record
 
     def on_removed(self, record: TraceRecord) -> None:
-        """Follow the deletion of a task."""
-        service, id = self._service(str(record.get("service", ""))), str(record.get("task"))
-        self._note(service, record, id)
+        """Process the deletion of a task."""
+        service, id = (
+            self._get_service_state(str(record.get("service", ""))),
+            str(record.get("task")),
+        )
+        self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
         for known in (self._healthy, self._unhealthy, self._needs):
             known.pop(id, None)
 
     def on_message(self, record: TraceRecord) -> None:
-        """Report why a task doesn't proceed."""
+        """Record why a task is blocked, to be reported if the condition persists."""
         error = str(record.get("error") or "")
-        service = self._service(str(record.get("service", "")))
+        service = self._get_service_state(str(record.get("service", "")))
         if error:
             service.waits[str(record.get("task"))] = record.t, error
             self._waiting[service.name] = None
 
-    def _tell_reasons(self, service: _ServiceState, limit: Instant | None) -> None:
-        """Report why tasks wait, if they have since `limit`. New leaders, for example, find no
-        suitable node until nodes have registered."""
+    def _report_blocked_tasks(self, service: _ServiceState, limit: Instant | None) -> None:
+        """Add a story line with the reason why a service's tasks cannot start.
+
+        Only tasks that have been blocked since the time `limit` are reported, or all blocked tasks
+        if `limit` is None.
+        """
         for task, (t, error) in list(service.waits.items()):
             if limit is not None and t > limit:
                 continue
             del service.waits[task]
-            if error not in service.reasons and len(service.reasons) < REPEATS:
+            if error not in service.reasons and len(service.reasons) < MAX_REPEATS:
                 service.reasons[error] = None
-                self._say(t, f"{service.name} has tasks that wait: {error}")
+                self._add_line(t, f"{service.name} has waiting tasks: {error}")
         if not service.waits:
             self._waiting.pop(service.name, None)
 
     def on_spec(self, record: TraceRecord) -> None:
         """Report that a service was created, changed or removed."""
-        service = self._service(str(record.get("service", "")))
+        service = self._get_service_state(str(record.get("service", "")))
         action = record.get("action")
-        service.spec_at, service.given_up = record.t, None
+        service.spec_at, service.not_restarted = record.t, None
         if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
             service.is_job, service.completed, service.settled = True, 0, False
         if action == "create" and self._up:
             replicas = record.get("replicas")
-            many = "one task" if replicas is None else _tasks(int(replicas))
+            amount = "one task" if replicas is None else _format_task_count(int(replicas))
             if service.is_job:
-                many += " to complete"
-            image = plain_image(str(record.get("image")))
-            tasks = f"{many} of {image}{' per node' if replicas is None else ''}"
-            self._say(record.t, f"{service.name} is deployed: {tasks}")
-            service.told_wanted = None if replicas is None else int(replicas)
+                amount += " to complete"
+            image = strip_image_digest(str(record.get("image")))
+            tasks = f"{amount} of {image}{' per node' if replicas is None else ''}"
+            self._add_line(record.t, f"{service.name} is deployed: {tasks}")
+            service.reported_wanted = None if replicas is None else int(replicas)
         elif action == "remove":
-            self._say(record.t, f"{service.name} is removed")
+            self._add_line(record.t, f"{service.name} is removed")
             self._services.pop(service.name, None)
             self._open.pop(service.name, None)
             self._changed.pop(service.name, None)
@@ -276,10 +297,10 @@ class ServiceTelling:
 
     def on_update(self, record: TraceRecord) -> None:
         """Report that an update started, paused, ended or is rolled back."""
-        service = self._service(str(record.get("service", "")))
+        service = self._get_service_state(str(record.get("service", "")))
         state = str(record.get("to") or "")
         message = str(record.get("message") or "")
-        why = " ".join(self._names.get(word, word) for word in message.split(" "))
+        why = " ".join(self._task_names.get(word, word) for word in message.split(" "))
         sentence = {
             "updating": f"update of {service.name} begins",
             "paused": f"update of {service.name} is paused: {why}",
@@ -290,157 +311,165 @@ class ServiceTelling:
         }.get(state)
         service.updating = state in ("updating", "rollback_started")
         if sentence:
-            self._say(record.t, sentence)
+            self._add_line(record.t, sentence)
 
-    def _note(self, service: _ServiceState, record: TraceRecord, task: str) -> None:
+    def _save_task_state_for_undo(
+        self, service: _ServiceState, record: TraceRecord, task: str
+    ) -> None:
         before = service.tasks.get(task)
         self._undo.append((int(record.get("index") or 0), service.name, task, before))
 
-    def _service(self, name: str) -> _ServiceState:
+    def _get_service_state(self, name: str) -> _ServiceState:
         return self._services.setdefault(name, _ServiceState(name))
 
-    def _look(self, service: _ServiceState, t: Instant) -> None:
-        """Report when a service has reached its desired tasks."""
+    def _report_convergence(self, service: _ServiceState, t: Instant) -> None:
+        """Report that all desired tasks of a service are running, unless already reported."""
         if service.is_job:
-            self._look_at_job(service, t)
+            self._report_job_completion(service, t)
             return
         wanted, running = service.wanted, service.running
         complete = running == wanted
         if complete and not service.settled and wanted and not (service.updating or self.is_brief):
-            self._close(service)
+            self._end_task_change_burst(service)
             service.runs += 1
-            if service.runs <= REPEATS:
-                which = (
+            if service.runs <= MAX_REPEATS:
+                sentence = (
                     f"all {wanted} {service.name} tasks run"
                     if wanted > 1
                     else (f"the {service.name} task runs")
                 )
-                self._say(t, which)
+                self._add_line(t, sentence)
         service.settled = complete
 
-    def _look_at_job(self, service: _ServiceState, t: Instant) -> None:
-        """Report when a job is complete."""
+    def _report_job_completion(self, service: _ServiceState, t: Instant) -> None:
+        """Report that a job has completed, unless already reported."""
         done = service.wanted == 0 and service.completed > 0
         if done and not service.settled:
-            self._say(t, f"{service.name} is done: {_tasks(service.completed)} complete")
+            self._add_line(
+                t, f"{service.name} is done: {_format_task_count(service.completed)} complete"
+            )
         service.settled = done
 
-    def _close(self, service: _ServiceState) -> None:
-        """End a burst: report the desired number of tasks, if it has changed."""
+    def _end_task_change_burst(self, service: _ServiceState) -> None:
+        """Finish a burst of task changes, and report the desired task count if it has changed."""
         at, service.burst_at = service.burst_at, None
         self._open.pop(service.name, None)
-        wanted, before = service.wanted, service.told_wanted
+        wanted, before = service.wanted, service.reported_wanted
         if at is None or service.is_job or service.updating or wanted == before:
             return
-        service.told_wanted = wanted
-        if before is None or (self.is_brief and at - service.spec_at > BURST):
+        service.reported_wanted = wanted
+        if before is None or (self.is_brief and at - service.spec_at > BURST_WINDOW):
             return
         states = service.tasks.values()
         ended = any(state in ENDED and desired != "remove" for state, desired in states)
         # tasks that were lost with their node didn't end by themselves
         lost = any(state in LIVE and desired == "shutdown" for state, desired in states)
-        if wanted < before and ended and at - service.spec_at > BURST and not lost:
-            first = before if service.given_up is None else service.given_up[0]
-            service.given_up = first, wanted
+        if wanted < before and ended and at - service.spec_at > BURST_WINDOW and not lost:
+            first = before if service.not_restarted is None else service.not_restarted[0]
+            service.not_restarted = first, wanted
             return
-        if service.given_up is not None and wanted >= service.given_up[0]:
-            service.given_up = None  # it was only pending
+        if service.not_restarted is not None and wanted >= service.not_restarted[0]:
+            service.not_restarted = None  # it was only pending
             return
-        self._say(at, f"{service.name} {before} -> {_tasks(wanted)}")
+        self._add_line(at, f"{service.name} {before} -> {_format_task_count(wanted)}")
 
-    def _ended(self, service: _ServiceState, record: TraceRecord) -> None:
-        """Report that a task failed, or ended without an error though it isn't a job's."""
+    def _report_task_exit(self, service: _ServiceState, record: TraceRecord) -> None:
+        """Report that a task failed, or that a task of a non-job service exited successfully."""
         service.failures += 1
-        if service.failures > REPEATS:
+        if service.failures > MAX_REPEATS:
             return
-        name, node, state = name_of(record), record.get("assigned"), record.get("to")
+        name, node, state = format_task_name(record), record.get("assigned"), record.get("to")
         code = record.get("exit_code")
-        why = str(record.get("error") or "")
-        why = why or (f"exit {code}" if code is not None else str(record.get("message") or ""))
+        reason = str(record.get("error") or "")
+        reason = reason or (
+            f"exit {code}" if code is not None else str(record.get("message") or "")
+        )
         unhealthy, need = (
             self._unhealthy.get(record.get("task")),
             self._needs.get(record.get("task")),
         )
         if unhealthy and (state == "complete" or record.get("desired") in ("ready", "running")):
-            what = f"{name} {unhealthy}"
+            sentence = f"{name} {unhealthy}"
         elif need is not None and need.get("effect") == "exit" and code == 1:
-            what = f"{name} exits with 1: {_missing(need)}"
+            sentence = f"{name} exits with 1: {_describe_dependency(need)}"
         elif state == "complete":
-            what = f"{name} ends by itself on {node}"
+            sentence = f"{name} exits normally on {node}"
         elif record.get("desired") in ("shutdown", "remove"):  # it was replaced before it ended
-            what = f"the old {name.removeprefix('the ')} on {node} has ended: {why}"
+            sentence = f"the old {name.removeprefix('the ')} on {node} has ended: {reason}"
         else:
-            what = f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {why}"
-        tail = "; more of these are not told" if service.failures == REPEATS else ""
-        self._say(record.t, f"{what}{tail}")
+            sentence = (
+                f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {reason}"
+            )
+        tail = "; further failures are not shown" if service.failures == MAX_REPEATS else ""
+        self._add_line(record.t, f"{sentence}{tail}")
 
 
-def converged_words(record: TraceRecord) -> str:
-    """Say what runs at the start of a scenario with `begin: converged`."""
-    running = [one.split("=") for one in record.get("tasks")]
-    parts = [f"{name} runs {_tasks(int(count))}" for name, count in running]
+def describe_convergence(record: TraceRecord) -> str:
+    """Describe the services that are running at the start of a `begin: converged` scenario."""
+    running = [entry.split("=") for entry in record.get("tasks")]
+    parts = [f"{name} runs {_format_task_count(int(count))}" for name, count in running]
     parts += [f"{name} is done" for name in record.get("jobs")]
     what = ", ".join(parts) or "no service runs"
     return f"swarm has converged, leader {record.get('leader')}: {what}"
 
 
-def name_of(record: TraceRecord) -> str:
-    """Return `web.3`, or `the glob task` of a node."""
+def format_task_name(record: TraceRecord) -> str:
+    """Return a task's display name: `web.3`, or `the web task` if it has no slot."""
     slot = record.get("slot")
     service = record.get("service")
     return f"the {service} task" if slot is None else f"{service}.{slot}"
 
 
-def _missing(need: TraceRecord) -> str:
-    """Return the words for an `application.needs` record."""
+def _describe_dependency(need: TraceRecord) -> str:
+    """Describe the unreachable dependency in an `application.needs` record."""
     error = need.get("error")
-    return f"{need.get('name')} doesn't answer" + (f" ({error})" if error else "")
+    return f"{need.get('name')} doesn't respond" + (f" ({error})" if error else "")
 
 
-def _tasks(count: int) -> str:
+def _format_task_count(count: int) -> str:
     return plural(count, "task")
 
 
-TOGETHER: Duration = 10 * SECOND
-"""Nodes that follow each other within this time are named in one sentence."""
-MOST_NAMES = 4
+GROUPING_WINDOW: Duration = 10 * SECOND
+"""Deliveries or removals of a secret within this time are merged into one sentence."""
+MAX_NAMES = 4
 
 
-def _names(names: list[str], kind: str) -> str:
-    return f"{len(names)} {kind}" if len(names) > MOST_NAMES else ", ".join(names)
+def _format_names(names: list[str], kind: str) -> str:
+    return f"{len(names)} {kind}" if len(names) > MAX_NAMES else ", ".join(names)
 
 
-class _Group:
-    """A sentence to which nodes and services may still be added."""
+class _SecretDeliveryLine:
+    """A story line about a secret, which is extended as more nodes receive or remove it."""
 
-    def __init__(self, since: Instant, tell: Callable[[str], None]) -> None:
+    def __init__(self, since: Instant, set_text: Callable[[str], None]) -> None:
         self.since = since
-        self.tell = tell
+        self.set_text = set_text
         self.nodes: list[str] = []
         self.services: list[str] = []
 
 
-class SecretTelling:
+class SecretNarrator:
     """Reports deliveries and removals of secrets."""
 
     def __init__(self, write: Callable[[Instant], Callable[[str], None]]) -> None:
-        """`write` starts a line at a given time and returns the function that sets its text."""
+        """Store `write`, which adds a line at a given time and returns a setter for its text."""
         self._write = write
-        self._open: dict[tuple[str, str], _Group] = {}
+        self._open: dict[tuple[str, str], _SecretDeliveryLine] = {}
 
     def on_record(self, record: TraceRecord) -> None:
-        """Add a delivery or removal of a secret."""
+        """Add or extend the story line for a secret's delivery to, or removal from, a node."""
         key = (record.kind, str(record.get("secret", "")))
         group = self._open.get(key)
-        if group is None or record.t - group.since > TOGETHER:
-            group = self._open[key] = _Group(record.t, self._write(record.t))
+        if group is None or record.t - group.since > GROUPING_WINDOW:
+            group = self._open[key] = _SecretDeliveryLine(record.t, self._write(record.t))
         service = str(record.get("service"))
         for name, names in ((record.node, group.nodes), (service, group.services)):
             if name not in names:
                 names.append(name)
-        nodes = _names(group.nodes, "nodes")
+        nodes = _format_names(group.nodes, "nodes")
         if record.kind == "secret.delivered":
-            services = _names(group.services, "services")
-            group.tell(f"secret {key[1]} is handed to {nodes}, for {services}")
+            services = _format_names(group.services, "services")
+            group.set_text(f"secret {key[1]} is delivered to {nodes}, for {services}")
         else:
-            group.tell(f"secret {key[1]} is taken back from {nodes}")
+            group.set_text(f"secret {key[1]} is removed from {nodes}")

@@ -1,12 +1,12 @@
-"""Plots one run over time: running tasks, roles of managers and failed requests, with faults
-shaded, and which node had which secret.
+"""Plots a run over time: running tasks, manager roles, failed requests and secret exposure.
 
 The input is the trace records of a bundle: dictionaries with `t` (seconds), `node`, `kind` and the
-kind's fields. A task counts as running while its container does (`engine.container`), whatever the
-managers know. A node loses a secret with its task, or when it crashes. Managers keep all secrets
-encrypted in their store; the plot shows them only where they ran a task.
+fields of that kind. Periods with an active fault are shaded. A task counts as running while its
+container runs (`engine.container`), regardless of the managers' view. A node loses a secret
+together with its task, or when it crashes. Managers keep all secrets encrypted in their store, but
+the plot shows a secret on a manager only if it was delivered for a task there.
 
-Not here: reading bundles (`runner/results/bundle.py`).
+Reading bundles is implemented in `runner/results/bundle.py`.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from math import inf
 from textwrap import wrap
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, line_style, new_figure
-from simswarm.report.story import one_line
+from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, get_line_style, new_figure
+from simswarm.report.story import truncate_to_one_line
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -36,21 +36,21 @@ ENDINGS = {
     "network.link": "network.heal",
 }
 _MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call", "swarm.converged"))
-"""The kinds of records that `mark_events` reads."""
+"""The trace record kinds from which `mark_events` draws faults and scenario events."""
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
 MAX_PANELS = 10
 MAX_LISTED = 40
-"""Number of events that are listed below a figure; all are marked."""
+"""The maximum number of events listed below a figure. All events are marked on the axis."""
 _CHANGES = re.compile(r"\b(service|node) (update|scale|rollback|rm|promote|demote)\b")
 _Counts = list[tuple[float, Counter[str]]]
-"""Times, each with the running containers of a service by image."""
+"""A time series of a service's running containers, counted by image."""
 
 
 @dataclass(frozen=True)
 class Span:
-    """A fault or a role, with its start and end."""
+    """A time interval in which a fault was active or a manager had a role."""
 
     start: float
     end: float
@@ -58,9 +58,9 @@ class Span:
     node: str = ""
 
 
-def running_tasks(records: Iterable[Record], end: float) -> Drawing:
+def plot_running_tasks(records: Iterable[Record], end: float) -> Drawing:
     """Plot the running containers of each service in a panel of its own, stacked by image."""
-    services = _running_by_service(records)
+    services = _count_running_by_service(records)
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
     title = "Running tasks"
     if len(busiest) < len(services):
@@ -68,7 +68,7 @@ def running_tasks(records: Iterable[Record], end: float) -> Drawing:
     panels = max(len(busiest), 1)
     figure, _ = new_figure(title, height=1.8 + 1.1 * panels, panels=panels)
     for axes, service in zip(figure.axes, sorted(busiest), strict=False):
-        _draw_service(axes, service, services[service], end)
+        _draw_running_task_counts(axes, service, services[service], end)
     figure.supylabel("running containers", fontsize=10)
     mark_events(figure, records, end)
     rows: list[dict[str, Cell]] = [
@@ -84,7 +84,7 @@ def running_tasks(records: Iterable[Record], end: float) -> Drawing:
     return Drawing(figure, ("service", "seconds", "running", "images"), rows)
 
 
-def _draw_service(axes: Axes, service: str, steps: _Counts, end: float) -> None:
+def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: float) -> None:
     instants, counts = zip(*[(0.0, Counter()), *steps, (end, steps[-1][1])], strict=True)
     below = [0] * len(counts)
     for number, image in enumerate(dict.fromkeys(image for step in counts for image in step)):
@@ -114,11 +114,11 @@ def _draw_service(axes: Axes, service: str, steps: _Counts, end: float) -> None:
     )
 
 
-def roles(records: Iterable[Record], end: float) -> Drawing:
+def plot_raft_roles(records: Iterable[Record], end: float) -> Drawing:
     """Plot when each manager was follower, candidate or leader, with faults shaded."""
-    spans = role_spans(records, end)
+    spans = find_role_spans(records, end)
     nodes = sorted({span.node: None for span in spans}, reverse=True)
-    figure, axes = new_figure("Who led when", height=1.2 + 0.5 * max(len(nodes), 1))
+    figure, axes = new_figure("Raft roles of the managers", height=1.2 + 0.5 * max(len(nodes), 1))
     mark_events(figure, records, end)
     for span in spans:
         lane = nodes.index(span.node)
@@ -149,24 +149,26 @@ def roles(records: Iterable[Record], end: float) -> Drawing:
     return Drawing(figure, ("node", "start", "end", "role"), rows)
 
 
-def failed_requests(records: Iterable[Record], end: float) -> Drawing:
-    """Plot a line for each flow with failed requests: their number by the second in which they
-    were sent, with faults shaded."""
+def plot_failed_requests(records: Iterable[Record], end: float) -> Drawing:
+    """Plot the failed requests per second of each traffic flow, and shade the periods with faults.
+
+    A failed request is counted at the time when it was sent.
+    """
     figure, axes = new_figure("Failed requests")
     mark_events(figure, records, end)
     flows: dict[str, Counter[int]] = {}
-    for one in records:
-        if one["kind"] == "request.failed":
-            sent = round(one["t"] - one["duration"], 6)
-            flows.setdefault(one.get("flow") or one["service"], Counter())[int(sent)] += 1
+    for record in records:
+        if record["kind"] == "request.failed":
+            sent = round(record["t"] - record["duration"], 6)
+            flows.setdefault(record.get("flow") or record["service"], Counter())[int(sent)] += 1
     for number, (flow, counts) in enumerate(sorted(flows.items())):
         seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
         heights = [counts[int(second)] for second in seconds]
-        colour, dash = line_style(number)
+        colour, dash = get_line_style(number)
         label = flow.replace("$", r"\$") + f": {counts.total():,}"
         axes.step(seconds, heights, where="post", color=colour, linestyle=dash, label=label)
         axes.fill_between(seconds, heights, step="post", color=colour, alpha=0.15, linewidth=0)
-    axes.set_ylabel("failed, of those sent in each second")
+    axes.set_ylabel("failed requests per second, by send time")
     axes.set_ylim(bottom=0)
     axes.locator_params("y", integer=True)
     if flows:
@@ -179,27 +181,29 @@ def failed_requests(records: Iterable[Record], end: float) -> Drawing:
     return Drawing(figure, ("flow", "second", "failed"), rows)
 
 
-def faults(records: Sequence[Record], end: float) -> list[Span]:
-    """Return every fault with its start and end (or the end of the run)."""
+def find_fault_spans(records: Sequence[Record], end: float) -> list[Span]:
+    """Return the time span of each fault. A fault that is never healed lasts until `end`."""
     spans = []
-    for number, begun in enumerate(records, 1):
-        ending = ENDINGS.get(begun["kind"])
+    for number, fault_record in enumerate(records, 1):
+        ending = ENDINGS.get(fault_record["kind"])
         if ending is not None:
             ends = (
                 record["t"]
                 for record in islice(records, number, None)
                 if record["kind"] == ending
-                and record["node"] == begun["node"]
-                and record.get("fault") in (None, begun.get("fault"))
-                and (ending != "switch.restart" or record["targets"] == begun["targets"])
+                and record["node"] == fault_record["node"]
+                and record.get("fault") in (None, fault_record.get("fault"))
+                and (ending != "switch.restart" or record["targets"] == fault_record["targets"])
             )
-            what = begun["kind"].split(".")[1]
-            spans.append(Span(max(begun["t"], 0.0), next(ends, end), what, begun["node"]))
+            what = fault_record["kind"].split(".")[1]
+            spans.append(
+                Span(max(fault_record["t"], 0.0), next(ends, end), what, fault_record["node"])
+            )
     return sorted(spans, key=lambda span: (span.start, span.end, span.node))
 
 
-def role_spans(records: Iterable[Record], end: float) -> list[Span]:
-    """Return the roles of each manager from `raft.role` records; none while it is crashed."""
+def find_role_spans(records: Iterable[Record], end: float) -> list[Span]:
+    """Return the intervals of each manager's Raft roles, with gaps while it is crashed."""
     changes: dict[str, list[tuple[float, str]]] = {}
     for record in records:
         node, t = record["node"], max(record["t"], 0.0)
@@ -217,9 +221,9 @@ def role_spans(records: Iterable[Record], end: float) -> list[Span]:
 
 
 def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
-    """Give a figure the time axis of a run: shade faults, number events, and list them below."""
+    """Add a run's time axis to a figure: shade faults, number events, and list them below."""
     marked = [record for record in records if record["kind"] in _MARKED]
-    spans, marks = faults(marked, end), event_marks(marked)
+    spans, marks = find_fault_spans(marked, end), build_event_labels(marked)
     for axes in figure.axes:
         axes.set_xlim(0, end or 1)
         for span in spans:
@@ -231,7 +235,7 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
     figure.axes[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not marks:
         return
-    # Events that are too close for a label each share one: 3–5.
+    # Events that are too close together for separate labels share a label, such as 3–5.
     labels: dict[float, str] = {}
     start, first = -inf, 0
     for number, (t, _) in enumerate(marks, 1):
@@ -256,9 +260,12 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
     figure.set_figheight(figure.get_figheight() + 0.2 + 0.14 * len(lines))
 
 
-def event_marks(records: Iterable[Record]) -> list[tuple[float, str]]:
-    """Return the time, id and text of each event, and of faults and commands that had none:
-    those of a hunt, or of a `Cluster`'s docker commands."""
+def build_event_labels(records: Iterable[Record]) -> list[tuple[float, str]]:
+    """Return the time and label of each scenario event.
+
+    Faults and commands that no event caused are included too, such as the faults of a hunt or the
+    docker commands of a `Cluster`.
+    """
     marks: list[tuple[float, str]] = []
     last_event = -inf
     for record in records:
@@ -266,17 +273,17 @@ def event_marks(records: Iterable[Record]) -> list[tuple[float, str]]:
         if kind == "event":
             last_event = t
             name = f"{record['id']}: " if record.get("id") else ""
-            marks.append((t, one_line(name + record["text"])))
+            marks.append((t, truncate_to_one_line(name + record["text"])))
         elif kind in ENDINGS and t > last_event:
             marks.append((t, f"{kind.partition('.')[2]} {record['node']}".strip()))
         elif kind == "call" and _CHANGES.search(record["method"]) and not record["event"]:
             began = t - record["duration"]
             if began > last_event + 1e-6:
-                marks.append((began, one_line(record["method"])))
+                marks.append((began, truncate_to_one_line(record["method"])))
     return sorted(marks, key=lambda mark: mark[0])
 
 
-def _running_by_service(records: Iterable[Record]) -> dict[str, _Counts]:
+def _count_running_by_service(records: Iterable[Record]) -> dict[str, _Counts]:
     running: dict[tuple[str, str], Record] = {}
     steps: dict[str, _Counts] = {}
 
@@ -301,8 +308,8 @@ def _running_by_service(records: Iterable[Record]) -> dict[str, _Counts]:
     return dict(sorted(steps.items()))
 
 
-class Knowledge(NamedTuple):
-    """The time in which a node had a secret or config."""
+class ExposureSpan(NamedTuple):
+    """A time interval in which a node held a secret or config."""
 
     name: str
     node: str
@@ -311,38 +318,42 @@ class Knowledge(NamedTuple):
     service: str
 
 
-def known_spans(records: Iterable[Record], end: float) -> list[Knowledge]:
-    """Return all secrets that any node received, by name and node."""
-    now: dict[tuple[str, str], tuple[float, str]] = {}
-    spans: list[Knowledge] = []
+def find_exposure_spans(records: Iterable[Record], end: float) -> list[ExposureSpan]:
+    """Return the intervals in which nodes held secrets or configs, sorted by name and node."""
+    held: dict[tuple[str, str], tuple[float, str]] = {}
+    spans: list[ExposureSpan] = []
 
     def close(key: tuple[str, str], t: float) -> None:
-        start, service = now.pop(key)
-        spans.append(Knowledge(*key, start, t, service))
+        start, service = held.pop(key)
+        spans.append(ExposureSpan(*key, start, t, service))
 
     for record in records:
-        what, _, step = record["kind"].partition(".")
+        object_type, _, step = record["kind"].partition(".")
         t, node = max(record["t"], 0.0), record["node"]
         if record["kind"] == "process.crash":
-            for key in [key for key in now if key[1] == node]:
+            for key in [key for key in held if key[1] == node]:
                 close(key, t)
-        elif what in ("secret", "config"):
-            name = f"{record[what]}" if what == "secret" else f"{record[what]} (config)"
+        elif object_type in ("secret", "config"):
+            name = (
+                f"{record[object_type]}"
+                if object_type == "secret"
+                else f"{record[object_type]} (config)"
+            )
             if step == "delivered":
-                now.setdefault((name, node), (t, record["service"]))
-            elif (name, node) in now:
+                held.setdefault((name, node), (t, record["service"]))
+            elif (name, node) in held:
                 close((name, node), t)
-    for key in list(now):
+    for key in list(held):
         close(key, end)
     return sorted(spans)
 
 
-def exposure(records: Iterable[Record], end: float) -> Drawing:
-    """Plot secrets and nodes over time."""
-    spans = known_spans(records, end)
+def plot_secret_exposure(records: Iterable[Record], end: float) -> Drawing:
+    """Plot which nodes held each secret or config over time."""
+    spans = find_exposure_spans(records, end)
     lanes = sorted({(span.name, span.node): None for span in spans}, reverse=True)
     names = sorted({span.name: None for span in spans})
-    figure, axes = new_figure("Who knew which secret", height=1.2 + 0.35 * max(len(lanes), 1))
+    figure, axes = new_figure("Secrets held by each node", height=1.2 + 0.35 * max(len(lanes), 1))
     for span in spans:
         colour = COLOURS[names.index(span.name) % len(COLOURS)]
         lane = lanes.index((span.name, span.node))
@@ -350,5 +361,5 @@ def exposure(records: Iterable[Record], end: float) -> Drawing:
     axes.set_yticks(range(len(lanes)), [f"{name} on {node}" for name, node in lanes])
     mark_events(figure, records, end)
     columns = ("secret", "node", "start", "end", "service")
-    rows: list[dict[str, Cell]] = [dict(zip(columns, one, strict=True)) for one in spans]
+    rows: list[dict[str, Cell]] = [dict(zip(columns, interval, strict=True)) for interval in spans]
     return Drawing(figure, columns, rows)

@@ -1,4 +1,4 @@
-"""Draws the physical network, and marks the parts that the managers' majority depends on."""
+"""Draws the physical network, and marks the single points of failure for the managers' quorum."""
 
 from __future__ import annotations
 
@@ -10,33 +10,36 @@ import networkx as nx
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, new_figure
 from simswarm.scenario.model import Cluster
 from simswarm.swarm.base.time import format_duration
-from simswarm.worlds.sim.network.topology import Cable, PhysicalNetwork
+from simswarm.worlds.sim.network.topology import PhysicalLink, PhysicalNetwork
 
 COLUMNS = ("from", "to", "latency_seconds", "bits_per_second", "single_point_of_failure")
 NAMED_NODES = 9
-"""A rack's further nodes are only counted."""
+"""The maximum number of nodes named in a rack's label. The rest are only counted."""
 
 
-def topology(cluster: Cluster) -> Drawing:
-    """Draw racks, switches and links. The data has a row for each link and each node of a rack."""
+def plot_topology(cluster: Cluster) -> Drawing:
+    """Draw the cluster's physical network: its racks, switches and links.
+
+    The drawing's data table has one row for each link, and one for each node in a rack.
+    """
     network = cluster.physical_network
     weak = [set(part) for part in network.single_points_of_failure(cluster.manager_names)]
     nodes = (*cluster.manager_names, *cluster.worker_names)
     if rest := tuple(node for node in nodes if node not in network.places):
         network = PhysicalNetwork({**network.racks, "no zone" if network.racks else "nodes": rest})
-    legend = "; dashed: the managers lose their majority if it fails" if weak else ""
+    legend = "; dashed: single point of failure for the quorum" if weak else ""
     figure, axes = new_figure(f"Topology{legend}", height=4.5)
-    places = _layout(network)
+    places = _compute_layout(network)
     rows: list[dict[str, Cell]] = []
-    for a, b, cable in network.graph.edges(data="cable"):
+    for a, b, link in network.graph.edges(data="link"):
         (x1, y1), (x2, y2) = places[a], places[b]
         is_weak = {a, b} in weak
         axes.plot((x1, x2), (y1, y2), "--" if is_weak else "-", color=FAULT if is_weak else "grey")
         share = 0.5 if y1 == y2 else 0.22  # near the rack, before links cross
         x, y = x1 + share * (x2 - x1), y1 + share * (y2 - y1)
         box = {"color": "white", "pad": 1}
-        axes.text(x, y, _cable_label(cable), size=7, ha="center", va="center", bbox=box)
-        values = (a, b, cable.latency / 1e9, cable.bandwidth * 8 or None, is_weak)
+        axes.text(x, y, _format_link_label(link), size=7, ha="center", va="center", bbox=box)
+        values = (a, b, link.latency / 1e9, link.bandwidth * 8 or None, is_weak)
         rows.append(dict(zip(COLUMNS, values, strict=True)))
     for name, (x, y) in places.items():
         members = network.racks.get(name, ())
@@ -47,14 +50,16 @@ def topology(cluster: Cluster) -> Drawing:
             "linestyle": "--" if {name} in weak else "-",
             "linewidth": 1.5,
         }
-        axes.text(x, y, _box_label(name, members), size=9, ha="center", va="center", bbox=box)
+        axes.text(
+            x, y, _format_box_label(name, members), size=9, ha="center", va="center", bbox=box
+        )
         rows += [{"from": node, "to": name} for node in members]
     axes.set(xlim=(-1.3, 1.3), ylim=(-1.3, 1.3))
     axes.set_axis_off()
     return Drawing(figure, COLUMNS, rows)
 
 
-def _layout(network: PhysicalNetwork) -> dict[str, tuple[float, float]]:
+def _compute_layout(network: PhysicalNetwork) -> dict[str, tuple[float, float]]:
     """Place switches in rows above the racks, or all on a circle if rows would hide links."""
     graph = network.graph
     layers = list(nx.bfs_layers(graph, [name for name in graph if name not in network.switches]))
@@ -72,13 +77,13 @@ def _layout(network: PhysicalNetwork) -> dict[str, tuple[float, float]]:
     }
 
 
-def _box_label(name: str, nodes: Sequence[str]) -> str:
+def _format_box_label(name: str, nodes: Sequence[str]) -> str:
     more = f" +{len(nodes) - NAMED_NODES}" if len(nodes) > NAMED_NODES else ""
     return f"{name}\n{fill(' '.join(nodes[:NAMED_NODES]) + more, 12)}".strip()
 
 
-def _cable_label(cable: Cable) -> str:
-    latency = format_duration(cable.latency) if cable.latency else ""
-    megabits = cable.bandwidth * 8 / 1e6
+def _format_link_label(link: PhysicalLink) -> str:
+    latency = format_duration(link.latency) if link.latency else ""
+    megabits = link.bandwidth * 8 / 1e6
     speed = f"{megabits / 1000:g} Gbit/s" if megabits >= 1000 else f"{megabits:g} Mbit/s"
     return f"{latency}\n{speed if megabits else ''}".strip()

@@ -10,14 +10,14 @@ _LABEL = re.compile(r" *\S.*? {2,}")
 
 
 def wrap_line(line: str, width: int) -> list[str]:
-    """Break a line between words, and indent the continuation lines past its label.
+    """Wrap a report line to `width`, indenting continuation lines past a label such as `PASS`.
 
     A word longer than `width`, such as a path, stays intact so that it can be copied.
     """
     if len(line) <= width:
         return [line]
     label = _LABEL.match(line)
-    # After a wider first column, too little room would remain for the text.
+    # After a wider first column, too little space would remain for the text.
     if label is not None and label.end() <= width // 3:
         indent = label.end()
     else:

@@ -1,4 +1,4 @@
-"""One run: from a scenario file, from Python or from a docker client, with its verdict.
+"""Executes a run, driven by a scenario file, Python or a docker client, and computes its verdict.
 
     scenario ──> runner (how long) ──> simulation: world, timeline, invariants, expectations
                                             │  timeline ──> event_executor ──> node_faults, client

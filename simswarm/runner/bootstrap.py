@@ -1,4 +1,4 @@
-"""Form a swarm before t = 0: all nodes are up, joined and ready, and m1 leads.
+"""Forms the swarm before a scenario starts: all nodes join, and manager m1 becomes the leader.
 
     boot all ──> m1: swarm init ──tokens──> m2, m3 …: swarm join, one by one ──> the workers
              ──> all nodes are ready ──> the operator sets labels ──> t = 0: scenario's network
@@ -9,8 +9,7 @@ already in a swarm are left alone. With `formed: false` the machines only boot, 
 events create the swarm.
 
 Source: `docker swarm init` and `docker swarm join`, as any operator types them.
-Not here: joining itself (`node/swarm_lifecycle.py`, `node/enrolment.py`), the deployments at 0
-(`runner.py`).
+Joining is implemented in `swarm/node/`. The initial stacks are deployed by `runner.py`.
 """
 
 from __future__ import annotations
@@ -21,13 +20,13 @@ from ipaddress import IPv4Network
 
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.model import Cluster, Machine, Scenario
-from simswarm.scenario.model.cluster import Existing, LongTimers
+from simswarm.scenario.model.cluster import ExistingResources, LongTimers
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.config import NodeConfig, RaftSettings
-from simswarm.swarm.model.networks import AddressPlan, NetworkSpec, Subnet
+from simswarm.swarm.model.networks import IpamConfig, NetworkSpec, Subnet
 from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
@@ -55,12 +54,12 @@ from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
 
 TIMEOUT: Duration = 10 * 60 * SECOND
-"""A formation that takes longer has failed."""
+"""The time limit for forming the swarm."""
 POLL_INTERVAL: Duration = 50 * MILLISECOND
 PPB_PER_PPM = 1_000
 """Converts clock drift from parts per million to parts per billion."""
 UNKNOWN = b"unknown"
-"""The content of secrets and configs that exist before a scenario begins."""
+"""The placeholder content of secrets and configs that exist before a scenario begins."""
 
 
 class FormationFailed(SimswarmError):
@@ -69,17 +68,20 @@ class FormationFailed(SimswarmError):
     code = "failed precondition"
 
 
-def node_configs(cluster: Cluster) -> list[NodeConfig]:
-    """Return the settings with which each machine boots, managers first. None is in a swarm yet."""
-    return [_config(cluster, machine) for machine in cluster.machines]
+def build_node_configs(cluster: Cluster) -> list[NodeConfig]:
+    """Return the initial configuration of each machine, managers first.
+
+    No machine has joined a swarm yet.
+    """
+    return [_build_node_config(cluster, machine) for machine in cluster.machines]
 
 
-def joining_config(cluster: Cluster, name: str) -> NodeConfig:
-    """Return the settings of a machine that is added later."""
-    return _config(cluster, cluster.machine(name, NodeRole.WORKER, 0))
+def build_joining_config(cluster: Cluster, name: str) -> NodeConfig:
+    """Return the initial configuration of a machine that joins the swarm during the run."""
+    return _build_node_config(cluster, cluster.machine(name, NodeRole.WORKER, 0))
 
 
-def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
+def _build_node_config(cluster: Cluster, machine: Machine) -> NodeConfig:
     raft, timers = cluster.raft, cluster.long_timers or LongTimers()
     return NodeConfig(
         name=machine.name,
@@ -118,15 +120,14 @@ def build_world(
     *,
     digest: bool = True,
 ) -> World:
-    """Create the machines of a scenario, switched off, in the network that is used while the swarm
-    forms."""
+    """Create the simulated environment, with all machines off and a fault-free network."""
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
     world.images.runs_commands = scenario.cluster.commands
     world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(
-            _config(scenario.cluster, machine),
+            _build_node_config(scenario.cluster, machine),
             clock=ClockModel(machine.skew, machine.drift_ppm * PPB_PER_PPM),
             service_time=machine.service_time,
             zone=machine.zone or "",
@@ -134,7 +135,7 @@ def build_world(
     return world
 
 
-def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
+def build_external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
     """Return a function that finds the certificate authority of any host outside the swarm.
 
     A scenario only names them (`docker: swarm update --external-ca protocol=cfssl,url=https://…`).
@@ -152,26 +153,28 @@ def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA
     return signer
 
 
-def existing_subnets(scenario: Scenario) -> Iterator[str]:
-    """Yield subnets for the networks of `cluster.existing` that no stack asks for; none if the
-    stacks ask for no subnet of the pool."""
-    pool, asked = IPv4Network(scenario.cluster.address_pool), []
+def allocate_existing_subnets(scenario: Scenario) -> Iterator[str]:
+    """Yield subnets for the networks in `cluster.existing` that don't overlap the stacks' subnets.
+
+    Yield nothing if no stack requests a subnet of the default address pool.
+    """
+    pool, requested = IPv4Network(scenario.cluster.address_pool), []
     for stack in scenario.all_stacks:
         for _, network in stack.config.networks:
             for subnet in network.ipam.subnets:
                 with suppress(ValueError):  # IPv6, or refused by the swarm
-                    asked.append(IPv4Network(subnet, strict=False))
-    if any(map(pool.overlaps, asked)):
+                    requested.append(IPv4Network(subnet, strict=False))
+    if any(map(pool.overlaps, requested)):
         # from the end of the pool: the swarm's own choices begin at its start
         size = 2 ** (32 - scenario.cluster.prefix)
         for first in range(int(pool[-1]) + 1 - size, int(pool[0]), -size):
             free = IPv4Network((first, scenario.cluster.prefix))
-            if not any(map(free.overlaps, asked)):
+            if not any(map(free.overlaps, requested)):
                 yield str(free)
 
 
-def _network(name: str, subnet: str) -> NetworkSpec:
-    plan = AddressPlan(subnets=(Subnet(subnet),)) if subnet else None
+def _build_network_spec(name: str, subnet: str) -> NetworkSpec:
+    plan = IpamConfig(subnets=(Subnet(subnet),)) if subnet else None
     return NetworkSpec(name, addresses=plan, attachable=True)
 
 
@@ -185,7 +188,7 @@ class SwarmBootstrap:
         committed: CommittedState,
         on_wait: Callable[[], None] | None = None,
     ) -> None:
-        """`on_wait` is called regularly while the swarm forms."""
+        """Prepare the formation. `on_wait` is called periodically while the swarm forms."""
         self._on_wait = on_wait
         self._world = world
         self._end = world.now + TIMEOUT
@@ -197,7 +200,9 @@ class SwarmBootstrap:
         self._pending: dict[str, None] = {}
 
     def run(self) -> None:
-        """Boot all machines; unless `formed` is false, wait until all are ready and labelled.
+        """Boot all machines, and wait until all nodes are ready and labelled.
+
+        Don't wait if the scenario sets `cluster.formed` to false.
 
         Raises:
             FormationFailed: a command fails, or the swarm doesn't form in time.
@@ -206,15 +211,15 @@ class SwarmBootstrap:
             self._world.boot(name)
         if not self._formed:
             return
-        info = self._call_all((self.first,), "info", GetInfo())[0]
+        info = self._send_request_to_machines((self.first,), "info", GetInfo())[0]
         if isinstance(info, Info) and not info.node_id:
-            self._join()
-        self._wait(self._all_ready, "nodes are not ready")
+            self._join_machines()
+        self._wait_until(self._are_all_nodes_ready, "nodes are not ready")
         if any(self._labels.values()):
-            self._start_labelling()
-            self._wait(self._all_labelled, "labels are not set")
+            self._start_labelling_nodes()
+            self._wait_until(self._are_all_nodes_labelled, "labels are not set")
 
-    def create(self, existing: Existing, subnets: Iterator[str]) -> None:
+    def create(self, existing: ExistingResources, subnets: Iterator[str]) -> None:
         """Create the networks, secrets, configs and volumes that stacks expect to exist.
 
         The networks get `subnets`; if there are too few, the swarm chooses.
@@ -223,7 +228,7 @@ class SwarmBootstrap:
             FormationFailed: the swarm refuses it, such as an invalid name.
         """
         requests: list[tuple[str, Value]] = [
-            (f"network create {name}", CreateNetwork(_network(name, next(subnets, ""))))
+            (f"network create {name}", CreateNetwork(_build_network_spec(name, next(subnets, ""))))
             for name in dict.fromkeys(existing.networks)
             if name not in [network.name for network in (INGRESS, *PREDEFINED)]
         ]
@@ -232,23 +237,25 @@ class SwarmBootstrap:
                 spec = SecretOrConfigSpec(name, UNKNOWN)
                 requests.append((f"{kind} create {name}", CreateSecretOrConfig(kind, spec)))
         for command, request in requests:
-            self._call_all((self.first,), command, request)
+            self._send_request_to_machines((self.first,), command, request)
         for volume, nodes in existing.volumes.items():
             for node in nodes:
                 self._world.observe(node, "volume.existing", volume=volume)
 
-    def _join(self) -> None:
+    def _join_machines(self) -> None:
         """Run `swarm init` on the first manager and `swarm join` on all other machines."""
-        self._call_all((self.first,), "swarm init", InitSwarm())
-        (found,) = self._call_all((self.first,), "swarm join-token", GetCluster())
-        root_ca = found.cluster.root_ca if isinstance(found, ClusterResult) else None
-        assert root_ca is not None, "swarm init creates the root CA"
+        self._send_request_to_machines((self.first,), "swarm init", InitSwarm())
+        (response,) = self._send_request_to_machines(
+            (self.first,), "swarm join-token", GetCluster()
+        )
+        root_ca = response.cluster.root_ca if isinstance(response, ClusterResult) else None
+        assert root_ca is not None, "expected a root CA after swarm init"
         for name in self._managers[1:]:  # one by one: Raft takes one at a time anyway
-            self._call_all(
+            self._send_request_to_machines(
                 (name,), "swarm join", JoinSwarm((self.first,), root_ca.token(NodeRole.MANAGER))
             )
         workers = tuple(name for name in self._world.hosts if name not in self._managers)
-        self._call_all(
+        self._send_request_to_machines(
             workers, "swarm join", JoinSwarm(self._managers, root_ca.token(NodeRole.WORKER))
         )
         # a machine that later boots with an empty disk joins by itself, as a new node
@@ -256,25 +263,31 @@ class SwarmBootstrap:
             role = NodeRole.MANAGER if name in self._managers else NodeRole.WORKER
             self._world.configure_rejoin(name, self._managers, root_ca.token(role))
 
-    def _call_all(self, names: Sequence[str], command: str, request: Value) -> list[Result | None]:
-        """Send a request to these machines and return the answers; `command` names it in errors.
+    def _send_request_to_machines(
+        self, names: Sequence[str], command: str, request: Value
+    ) -> list[Result | None]:
+        """Send a request to each named machine, and return the responses.
+
+        `command` is the name of the docker command, for error messages.
 
         Raises:
-            FormationFailed: a machine returns an error or doesn't answer.
+            FormationFailed: a machine returns an error or doesn't respond.
         """
-        answers: list[Result | None] = []
+        responses: list[Result | None] = []
         for name in names:
-            self._world.call(name, request, answers.append, TIMEOUT)
-        self._wait(lambda: len(answers) == len(names), f"'docker {command}' is not done")
-        for answer in answers:
-            if isinstance(answer, CallFailed) and answer.message == JOIN_TIMEOUT_TEXT:
-                continue  # The join goes on, and `run` waits until all nodes are ready.
-            if answer is None or isinstance(answer, CallFailed):
-                why = "no answer" if answer is None else answer.message
-                raise FormationFailed(f"formation: docker {command}: {why}")
-        return answers
+            self._world.call(name, request, responses.append, TIMEOUT)
+        self._wait_until(
+            lambda: len(responses) == len(names), f"'docker {command}' has not finished"
+        )
+        for response in responses:
+            if isinstance(response, CallFailed) and response.message == JOIN_TIMEOUT_TEXT:
+                continue  # The join continues, and `run` waits until all nodes are ready.
+            if response is None or isinstance(response, CallFailed):
+                reason = "no response" if response is None else response.message
+                raise FormationFailed(f"formation: docker {command}: {reason}")
+        return responses
 
-    def _wait(self, done: Callable[[], bool], failure: str) -> None:
+    def _wait_until(self, done: Callable[[], bool], failure: str) -> None:
         while not done():
             if self._world.now > self._end:
                 raise FormationFailed(f"formation: {failure} after {TIMEOUT // SECOND} s")
@@ -282,14 +295,14 @@ class SwarmBootstrap:
                 self._on_wait()
             self._world.run(self._world.now + POLL_INTERVAL)
 
-    def _all_ready(self) -> bool:
-        """True if every machine is a ready node."""
+    def _are_all_nodes_ready(self) -> bool:
+        """Return True if every machine is a ready node."""
         nodes = [facts.node for facts in self._committed.nodes.values()]
         ready = [node for node in nodes if node.status.state is NodeState.READY]
         return sum(node.description is not None for node in ready) == len(self._world.hosts)
 
-    def _all_labelled(self) -> bool:
-        """True if every node has the labels it should have."""
+    def _are_all_nodes_labelled(self) -> bool:
+        """Return True if every node has the labels it should have."""
         return all(
             facts.node.spec.labels == self._labels[facts.node.name]
             for facts in self._committed.nodes.values()
@@ -297,25 +310,25 @@ class SwarmBootstrap:
 
     # ── labels of nodes ──────────────────────────────────────────────────────────────────────
 
-    def _start_labelling(self) -> None:
-        self._world.call(self.first, ListNodes(), self._on_nodes, 20 * SECOND)
+    def _start_labelling_nodes(self) -> None:
+        self._world.call(self.first, ListNodes(), self._on_node_list_response, 20 * SECOND)
 
-    def _on_nodes(self, result: Result | None) -> None:
-        """Update the nodes that lack labels."""
+    def _on_node_list_response(self, result: Result | None) -> None:
+        """Handle the response to a node list request by adding any missing labels."""
         if not isinstance(result, NodeList):
-            self._start_labelling()
+            self._start_labelling_nodes()
             return
         unlabelled = [node for node in result.nodes if node.spec.labels != self._labels[node.name]]
         self._pending = {node.id: None for node in unlabelled}
         for node in unlabelled:
             spec = replace(node.spec, labels=self._labels[node.name])
             request = UpdateNode(node.id, node.meta.version, spec)
-            self._world.call(self.first, request, self._on_updated, 20 * SECOND)
+            self._world.call(self.first, request, self._on_node_update_response, 20 * SECOND)
 
-    def _on_updated(self, result: Result | None) -> None:
+    def _on_node_update_response(self, result: Result | None) -> None:
         """Handle the result of a node update; after a failure (a stale version), start again."""
         if isinstance(result, NodeResult):
             self._pending.pop(result.node.id, None)
         elif self._pending:
             self._pending.clear()
-            self._start_labelling()
+            self._start_labelling_nodes()

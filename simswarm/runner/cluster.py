@@ -25,33 +25,33 @@ from typing import Any, Literal
 from pydantic import ValidationError
 
 from simswarm.check.invariant import Violation
-from simswarm.docker.client import Done, Followable, parse
-from simswarm.files.problems import did_you_mean, errors_at
+from simswarm.docker.client import Done, FollowableCommand, parse
+from simswarm.files.problems import attribute_errors_to_call, did_you_mean
 from simswarm.report.figure import Drawing
-from simswarm.report.viewer import Page, Recording, swarm_page
-from simswarm.report.viewer.tables import swarm_table
-from simswarm.runner.client import StreamingCommand, docker_request
+from simswarm.report.viewer import Page, Recording, build_swarm_page
+from simswarm.report.viewer.tables import render_swarm_table
+from simswarm.runner.client import StreamingCommand, build_docker_request
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.results.result import (
     Json,
-    invariant_json,
-    model_json,
-    nodes_json,
-    services_json,
-    state_json,
+    serialize_invariant,
+    serialize_model_notes,
+    serialize_nodes,
+    serialize_services,
+    serialize_state,
 )
 from simswarm.runner.results.run import Trace, warn_of_private_files
-from simswarm.runner.runner import ScenarioRunner, require_bounded
-from simswarm.runner.state.targets import Resolver, find_selectors, named_nodes
+from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
+from simswarm.runner.state.targets import Resolver, find_named_nodes, find_selectors
 from simswarm.scenario.grammar.targets import WORDS
-from simswarm.scenario.loading.lint import unused_image_notes
-from simswarm.scenario.loading.load import load_interactive
+from simswarm.scenario.loading.lint import format_unused_image_warnings
+from simswarm.scenario.loading.load import load_interactive_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import NamedFiles
-from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
-from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
+from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, parse_duration_argument
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import Task
 from simswarm.worlds.sim.machine.engine import Fate
@@ -61,7 +61,14 @@ Lose = Literal["nothing", "unsynced", "disk"]
 
 
 class CommandFailed(SimswarmError):
-    """A docker command was refused or not answered. `output`: the text that it printed before."""
+    """A docker command returned an error or timed out.
+
+    `str(error)` is the error message as docker prints it.
+
+    Args:
+        message: The error message.
+        output: The text that the command printed before it failed. It is stored as `output`.
+    """
 
     code = "failed precondition"
 
@@ -81,10 +88,52 @@ class NotConverged(SimswarmError):
 
 
 class Cluster:
-    """A simulated swarm that is up: every node has joined and is ready, m1 leads."""
+    """A simulated swarm that is controlled from Python, for tests and notebooks.
+
+    The constructor forms the swarm: at time 0, every node has joined and is ready, and `m1` is the
+    leader. Simulated time passes only in `advance`, in `env.run`, and while a method such as
+    `docker` waits for a command. The same calls with the same seed always give the same results.
+
+    Methods that take a `target` accept a node name (`"w1"`), a selector (`"leader"`, `"followers"`,
+    `"managers"`, `"workers"`, `"all"`, `"minority"`, `"majority"`, `"zone=a"`, `"running(web)"`,
+    `"random(2, workers)"`), or a list of these.
+
+    Args:
+        managers: The number of managers, which are named `m1`, `m2`, …
+        workers: The number of workers, which are named `w1`, `w2`, …
+        seed: The seed of all random choices.
+        network: The network profile: `perfect`, `lan`, `wan` or `flaky`.
+        stack: The path of a stack file, or its content as a dictionary. The deploy starts at time
+            0, and service names get no stack prefix.
+        env: Values for the `${VARIABLES}` in stack files.
+        images: The behavior of images by name, like a scenario's `images`: `{"nginx": {"pull":
+            "5s"}}`.
+        begin: Pass `"converged"` to wait until all tasks of the stack run and listen. Time 0 is
+            then that moment.
+        **cluster: Other keys of a scenario's `cluster` section, such as `zones`, `nodes` or `raft`
+            (see `docs/reference/scenario-format.md`). With `formed=False`, the machines boot but no
+            swarm exists: create it yourself with `docker("--host m1 swarm init")` and `swarm join`.
+
+    Raises:
+        InvalidSpec: The seed is not a non-negative integer.
+        ScenarioError: Another argument is invalid.
+        NotConverged: With `begin="converged"`, the stack didn't become ready in time.
+
+    Example:
+        >>> import simswarm
+        >>> swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
+        >>> output = swarm.docker("service create --name web --replicas 3 nginx")
+        >>> seconds = swarm.advance(until="converged")
+        >>> swarm.services["web"]["running"]
+        3
+        >>> swarm.crash("leader")
+        >>> seconds = swarm.advance("60s")
+        >>> swarm.leader in ("m2", "m3")
+        True
+    """
 
     _shares_objects = True
-    """See `ScenarioRunner`."""
+    """Lets the nodes of a large swarm share equal objects, to save memory."""
 
     def __init__(
         self,
@@ -99,23 +148,7 @@ class Cluster:
         begin: Literal["converged"] | None = None,
         **cluster: Any,
     ) -> None:
-        """Start a swarm.
-
-        Args:
-            managers: `m1`, `m2`, …
-            workers: `w1`, `w2`, …
-            seed: The seed of all random choices.
-            network: `perfect`, `lan`, `wan` or `flaky`.
-            stack: A stack file or its content, deployed at once.
-            env: The variables of stack files, as in a scenario.
-            images: How images behave, as in a scenario.
-            begin: `converged`: time 0 is when the stack's tasks listen, as in a scenario.
-            cluster: More of a scenario's `cluster`: `zones`, `nodes`, `raft`, …
-
-        Raises:
-            ScenarioError: the settings are invalid.
-            NotConverged: with `begin`, the stack doesn't get there.
-        """
+        seed = parse_seed(seed)
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         settings: dict[str, Any] = {"cluster": cluster_settings}
         # Set each argument by itself too, so that an error quotes only the wrong argument.
@@ -128,8 +161,8 @@ class Cluster:
             settings["images"] = images
         if begin is not None:
             settings["begin"] = begin
-        with errors_at("Cluster()"):
-            scenario = load_interactive("simswarm: 1\nname: cluster\n", settings)
+        with attribute_errors_to_call("Cluster()"):
+            scenario = load_interactive_scenario("simswarm: 1\nname: cluster\n", settings)
         _warn_of_misspelt_images(scenario)
         self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()
@@ -137,17 +170,17 @@ class Cluster:
             raise NotConverged(self._runner.begin_failure)
         self._action_count = 0
         self._files = NamedFiles(Path())
-        self._env = SwarmEnvironment(self._run_swarm, self._send_line)
+        self._env = SwarmEnvironment(self._advance_simulation_to, self._send_command_line)
 
     def __repr__(self) -> str:
-        return f"<{self._summary()}>"
+        return f"<{self._format_summary()}>"
 
     def _repr_html_(self) -> str:
-        return swarm_table(self._summary(), self.state)
+        return render_swarm_table(self._format_summary(), self.state)
 
-    def _summary(self) -> str:
+    def _format_summary(self) -> str:
         roles = Counter(node["role"] for node in self.nodes.values())
-        parts = [f"{count} {role}{'s' * (count != 1)}" for role, count in roles.items()]
+        parts = [f"{count} {role}{'' if count == 1 else 's'}" for role, count in roles.items()]
         parts.append(f"leader {self.leader}" if self.leader else "no leader")
         if stopped := [name for name, node in self.nodes.items() if not node["up"]]:
             parts.append(f"{' '.join(stopped)} not running")
@@ -161,57 +194,58 @@ class Cluster:
 
     @property
     def now(self) -> float:
-        """Seconds since the swarm was up."""
+        """The simulated time, in seconds since time 0."""
         return self._runner.end / 1e9
 
     @property
     def env(self) -> SwarmEnvironment:
-        """The SimPy environment for your own processes, which run whenever time passes.
+        """The SimPy environment for your own processes, which run whenever simulated time advances.
 
         Its time is `now`, in seconds. A process waits with `yield env.timeout(5)`, and runs a
-        command with `yield env.docker(…)`. It may read the swarm's state and cause faults.
-        `advance`, `docker`, `drain` and `activate` block, so they raise `FailedPrecondition` there.
+        command with `yield env.docker(…)`. It may read the swarm's state and inject faults. The
+        blocking methods `advance`, `docker`, `drain` and `activate` raise `FailedPrecondition`
+        inside a process.
         """
         return self._env
 
     def advance(
         self, span: Span | None = None, *, until: Span | Literal["converged"] | None = None
     ) -> float:
-        """Let time pass.
+        """Advance simulated time by a duration, to a given time, or until the swarm converges.
 
         Args:
-            span: How long.
-            until: Instead: `"converged"`, or a moment since the swarm was up. With `"converged"`
-                `span` is the longest to wait (default 10 minutes).
+            span: The duration, in seconds or as a string such as `"30s"`. With `until="converged"`,
+                it is the timeout (default: 10 minutes).
+            until: An absolute time in the same format, instead of `span`. Or `"converged"`, to wait
+                until all services have run their desired tasks for their monitoring period.
 
         Returns:
             The new time, in seconds.
 
         Raises:
-            NotConverged: it did not converge in time.
-            Exception: any error that ended a process of `env`; time stops at that moment.
+            NotConverged: The swarm didn't converge before the timeout.
+            ValueError: The arguments are missing, conflicting or malformed.
+            Exception: Any uncaught error of a process in `env`. Time stops at that moment.
         """
-        self._env.require_outside("advance(…)", "use `yield swarm.env.timeout(SECONDS)`")
+        self._env.require_outside_process("advance(…)", "use `yield swarm.env.timeout(SECONDS)`")
         if until == "converged":
-            self._wait_until_converged(duration_argument("10m" if span is None else span))
+            self._wait_until_converged(parse_duration_argument("10m" if span is None else span))
         else:
             if (span is None) == (until is None):
-                raise ValueError("advance takes a span, or until=")
+                raise ValueError("advance() takes either a duration or until=, such as '30s'")
             if isinstance(until, str) and until.isalpha():
                 raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
-            target = (
-                self._runner.end + duration_argument(span)
-                if span is not None
-                else duration_argument(until or 0)
-            )
-            self._advance_to(target)
+            if span is not None:
+                self._advance_to(self._runner.end + parse_duration_argument(span))
+            else:
+                self._advance_to(parse_duration_argument(until or 0))
         return self.now
 
     def _advance_to(self, to: Instant) -> None:
-        require_bounded(to)
+        require_end_within_limit(to)
         self._env.advance_to(to)
 
-    def _run_swarm(self, to: Instant) -> None:
+    def _advance_simulation_to(self, to: Instant) -> None:
         if to > self._runner.end:
             self._runner.advance(to)
 
@@ -221,8 +255,8 @@ class Cluster:
         patches = self._runner.simulation.actions.patches
         while patches.under_way or not convergence.is_stable(self._runner.end):
             if self._runner.end >= end:
-                why = "a patch is under way" if patches.under_way else ""
-                raise NotConverged(f"not converged: {why or convergence.unconverged_reason()}")
+                why = "a patch is still in progress" if patches.under_way else ""
+                raise NotConverged(f"not converged: {why or convergence.explain_unconverged()}")
             since, now = convergence.since, self._runner.end
             remaining = SECOND if since is None else since + convergence.monitor - now
             self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
@@ -230,50 +264,64 @@ class Cluster:
     # ── docker commands ──────────────────────────────────────────────────────────────────────
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
-        """Run a docker command line and return its output.
+        """Run a docker command, and advance simulated time until it returns.
 
         Args:
-            line: With or without the word `docker`; `--host NODE` names the node to ask. Files that
-                it names are relative to the current folder.
-            stdin: The content of `-` in `secret create NAME -` or `stack deploy -c -`.
+            line: The command line, with or without the word `docker`. It is sent to a running
+                manager, unless `--host NODE` selects a node. Paths are relative to the current
+                directory.
+            stdin: The standard input, for commands such as `secret create NAME -` or `stack deploy
+                -c -`.
+
+        Returns:
+            The command's output.
 
         Raises:
-            CommandFailed: it was refused; the message is what docker prints.
-            Unsupported: it can't be run, or never ends (`follow` is for that).
-            ScenarioErrors: a stack file that it names is wrong.
+            CommandFailed: The command failed or timed out. The message is docker's.
+            Unsupported: The command isn't simulated, or streams indefinitely (use `follow`).
+            ScenarioErrors: A stack file on the command line is invalid.
         """
-        self._env.require_outside("docker(…)", "use `yield swarm.env.docker(…)`")
+        self._env.require_outside_process("docker(…)", "use `yield swarm.env.docker(…)`")
         return self._run_docker(
             parse_docker_action(line, stdin, self._runner.scenario, self._files)
         )
 
     def follow(self, line: str) -> StreamingCommand:
-        """Start `service logs --follow …` or `events`, which don't end: their `lines` grow as
-        time passes, until `stop()`.
+        """Start a streaming docker command, without advancing simulated time.
+
+        Args:
+            line: A `service logs --follow …` or `events` command line.
+
+        Returns:
+            The running command. Its `lines` grow as time advances, until you call its `stop()`.
 
         Raises:
-            InvalidSpec: another command.
-            UsageError: docker's client refuses the command line.
+            InvalidSpec: The command is not a streaming command.
+            UsageError: The command line is invalid.
         """
         parsed = parse(line)
-        if not isinstance(parsed.command, Followable):
+        if not isinstance(parsed.command, FollowableCommand):
             raise InvalidSpec(f"only service logs and events can be followed, not: {line}")
-        node = parsed.host or self._runner.simulation.view.some_manager()
+        node = parsed.host or self._runner.simulation.view.choose_manager()
         return StreamingCommand(self._runner.world, node, parsed.command)
 
     def _run_docker(self, action: actions.Docker) -> str:
-        poll = self._send(action)
+        poll = self._send_command(action)
         while (output := poll()) is None:
             self._advance_to(self._runner.end + STEP)
         return output
 
-    def _send_line(self, line: str, stdin: str | bytes) -> Poll:
-        return self._send(parse_docker_action(line, stdin, self._runner.scenario, self._files))
+    def _send_command_line(self, line: str, stdin: str | bytes) -> Poll:
+        return self._send_command(
+            parse_docker_action(line, stdin, self._runner.scenario, self._files)
+        )
 
-    def _send(self, action: actions.Docker) -> Poll:
+    def _send_command(self, action: actions.Docker) -> Poll:
         ended: list[Done] = []
         simulation = self._runner.simulation
-        request = docker_request(self._runner.world, simulation.view, action, self._runner.scenario)
+        request = build_docker_request(
+            self._runner.world, simulation.view, action, self._runner.scenario
+        )
         request.on_done = ended.append
         simulation.clients.ask(request)
         limit = self._runner.end + COMMAND_LIMIT
@@ -290,31 +338,43 @@ class Cluster:
         return poll
 
     def drain(self, target: str | Sequence[str]) -> None:
-        """Set the availability of nodes to `drain`.
+        """Set the availability of nodes to `drain`, and wait for the managers' response.
+
+        The tasks move to other nodes afterwards, as time advances.
+
+        Args:
+            target: A node name, a selector such as `"leader"`, or a list of these.
 
         Raises:
-            CommandFailed: it was refused.
+            CommandFailed: The managers refused the update, or didn't respond.
+            NotFound: The target matches no node.
         """
-        self._act_and_wait(drain=target)
+        self._run_action_and_await_response(drain=target)
 
     def activate(self, target: str | Sequence[str]) -> None:
-        """Set the availability of nodes to `active`.
+        """Set the availability of nodes to `active`, and wait for the managers' response.
+
+        Args:
+            target: A node name, a selector such as `"workers"`, or a list of these.
 
         Raises:
-            CommandFailed: it was refused.
+            CommandFailed: The managers refused the update, or didn't respond.
+            NotFound: The target matches no node.
         """
-        self._act_and_wait(activate=target)
+        self._run_action_and_await_response(activate=target)
 
-    def _act_and_wait(self, **action: Any) -> None:
-        """Execute an action that sends a docker command, and wait for the answer."""
+    def _run_action_and_await_response(self, **action: Any) -> None:
+        """Execute an action that sends a docker command, and wait for the response."""
         (verb,) = action
         instead = "use `yield swarm.env.docker('node update --availability …')`"
-        self._env.require_outside(f"{verb}(…)", instead)
-        seen, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
+        self._env.require_outside_process(f"{verb}(…)", instead)
+        trace_length, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
         while self._runner.simulation.clients.open and self._runner.end < limit:
             self._advance_to(self._runner.end + STEP)
-        calls = [one for one in self._runner.world.trace[seen:] if one.kind == "call"]
+        calls = [
+            record for record in self._runner.world.trace[trace_length:] if record.kind == "call"
+        ]
         if calls and calls[-1].get("error"):
             raise CommandFailed(calls[-1].get("error"))
 
@@ -323,40 +383,98 @@ class Cluster:
     def crash(
         self, target: str | Sequence[str], lose: Lose | None = None, containers: Fate = "die"
     ) -> None:
-        """Cut the power of nodes, or kill only their dockerd; see a scenario's `crash`."""
-        how: dict[str, str] = {} if lose is None else {"lose": lose}
+        """Crash nodes: cut their power, or kill only their dockerd.
+
+        Args:
+            target: A node name, a selector such as `"leader"`, or a list of these.
+            lose: The data that is lost: `"unsynced"` writes (a power failure), `"nothing"`, or the
+                entire `"disk"`. The default is `"unsynced"`, or `"nothing"` if the containers
+                outlive dockerd.
+            containers: With `"die"`, the containers end with the node. Otherwise only dockerd is
+                killed: with `"stop"` they run until dockerd restarts and stops them, as in Swarm
+                mode, and with `"run"` they keep running.
+
+        Raises:
+            NotFound: The target matches no node.
+            InvalidSpec: The combination of `lose` and `containers` is invalid.
+        """
+        options: dict[str, str] = {} if lose is None else {"lose": lose}
         if containers != "die":
-            how["containers"] = containers
-        self.act(crash={"target": target, **how})
+            options["containers"] = containers
+        self.act(crash={"target": target, **options})
 
     def restart(self, target: str | Sequence[str]) -> None:
-        """Switch on nodes that are down. After a loss of power they answer when they have booted:
-        5 s later, unless `Cluster(node={"boot": …})` says otherwise."""
+        """Restart nodes that are down. Running nodes are not affected.
+
+        After a power failure, a node needs 5 s to boot. `Cluster(node={"boot": …})` changes this.
+
+        Args:
+            target: A node name, a selector such as `"all"`, or a list of these.
+
+        Raises:
+            NotFound: The target matches no node.
+        """
         self.act(restart=target)
 
     def pause(self, target: str | Sequence[str]) -> None:
-        """Suspend the processes of nodes until `resume`."""
+        """Suspend the processes of nodes until `resume` is called.
+
+        This is a fault, like SIGSTOP. It is unrelated to the node availability `pause`.
+
+        Args:
+            target: A node name, a selector such as `"leader"`, or a list of these.
+
+        Raises:
+            NotFound: The target matches no node.
+        """
         self.act(pause=target)
 
     def resume(self, target: str | Sequence[str]) -> None:
-        """Resume paused nodes."""
+        """Resume nodes that `pause` has suspended.
+
+        Args:
+            target: A node name, a selector such as `"all"`, or a list of these.
+
+        Raises:
+            NotFound: The target matches no node.
+        """
         self.act(resume=target)
 
     def partition(self, *groups: str | Sequence[str]) -> None:
-        """Partition the network into groups; all other nodes form one more group."""
+        """Partition the network into groups that can't reach each other, until `heal` is called.
+
+        Args:
+            *groups: Each group is a node name, a selector, or a list of these. All remaining nodes
+                form one more group, so `partition("m1")` isolates `m1`.
+
+        Raises:
+            NotFound: A name or selector matches no node.
+        """
         self.act(partition=[[group] if isinstance(group, str) else list(group) for group in groups])
 
     def heal(self, target: str | Sequence[str] = "all") -> None:
-        """Undo network faults."""
+        """Remove network partitions and link faults.
+
+        Args:
+            target: The nodes to reconnect: a name, a selector, or a list of these. By default, all
+                network faults are removed.
+
+        Raises:
+            NotFound: The target matches no node.
+        """
         self.act(heal=target)
 
     def act(self, **action: Any) -> None:
-        """Execute a scenario's event now: `act(link={"from": "m1", "loss": "5%"})`.
+        """Execute any action of the scenario format now, without advancing simulated time.
+
+        Args:
+            **action: The keys of a scenario event without its trigger, as in `act(link={"from":
+                "m1", "loss": "5%"})`. See `docs/reference/scenario-format.md`.
 
         Raises:
-            InvalidSpec: no such action, or wrong settings for it.
-            NotFound: it names a node that doesn't exist; or, without `may_fail=True`, a zone, a
-                label or `running(…)` matches no node, or the container doesn't run.
+            InvalidSpec: The action is unknown, or its settings are invalid.
+            NotFound: A named node doesn't exist. Without `may_fail=True`, also if a zone, a label
+                or `running(…)` matches no node, or if the target container isn't running.
         """
         try:
             event = Event.model_validate({"at": "0s", **action})
@@ -365,14 +483,14 @@ class Cluster:
             is_missing = first["type"] == "missing"
             message = f"'{first['loc'][-1]}' is missing" if is_missing else first["msg"]
             raise InvalidSpec(message) from None
-        self._check_names(event)
+        self._validate_target_names(event)
         self._action_count += 1
         self._runner.simulation.actions.perform(self._action_count, event)
 
-    def _check_names(self, event: Event) -> None:
+    def _validate_target_names(self, event: Event) -> None:
         nodes = self._view.nodes
-        for name in named_nodes(event):
-            if name in nodes or self._view.topology.forwards(name):
+        for name in find_named_nodes(event):
+            if name in nodes or self._view.topology.can_forward(name):
                 continue
             (nearest,) = get_close_matches(name, [*nodes, *WORDS], n=1, cutoff=0)
             known = ", ".join(nodes if len(nodes) <= 12 else (*nodes[:10], "…", nodes[-1]))
@@ -383,26 +501,42 @@ class Cluster:
         fault, executor = event.container, self._runner.simulation.actions
         if fault is not None and not event.may_fail and not executor.find_container(fault):
             service, place = fault.target.service, fault.target.node or fault.target.slot
-            raise NotFound(f"no container {service}.{place} runs now")
+            raise NotFound(f"the container {service}.{place} is not running")
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
 
     def view(self, *, at: Span | None = None, predict: bool = False) -> Page:
-        """Return the run so far as a page that opens at `at` or now; see `Run.view`."""
+        """Return an interactive HTML view of the run so far.
+
+        Args:
+            at: The time at which the page opens, in seconds or as a string such as `"25s"`. The
+                default is the current time.
+            predict: Hide the verdict and everything after the selected time, for exercises.
+
+        Returns:
+            A page that notebooks display inline. Its `save(path)` writes an HTML file.
+        """
         warn_of_private_files(self.file_warnings)
         scenario = self._runner.scenario
         result = {
             "simulated_seconds": self.now,
-            "model": model_json(scenario, self._runner.guesses()),
+            "model": serialize_model_notes(scenario, self._runner.assumptions()),
             "verdict": "fail" if self.violations else None,
-            "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
+            "invariants": [serialize_invariant(invariant) for invariant in self._runner.invariants],
         }
-        moment = self._runner.end if at is None else duration_argument(at)
-        page = swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
+        moment = self._runner.end if at is None else parse_duration_argument(at)
+        page = build_swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
         return dataclasses.replace(page, input_files=self._input_files)
 
     def plot(self, kind: str = "tasks") -> Drawing:
-        """Return a figure of the run so far; see `Run.plot`."""
+        """Return a figure of the run so far.
+
+        Args:
+            kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+
+        Raises:
+            InvalidSpec: The kind is unknown. The message lists the valid kinds.
+        """
         drawing = self.trace.plot(kind, self.now, self._runner.scenario.cluster)
         return dataclasses.replace(drawing, input_files=self._input_files)
 
@@ -412,39 +546,55 @@ class Cluster:
 
     @property
     def file_warnings(self) -> tuple[str, ...]:
-        """Warnings of the private files that the stack and the commands have read so far."""
+        """Warnings about private files that the stack and the commands have read so far."""
         return tuple({**self._runner.scenario.origin.file_warnings, **self._files.warnings})
 
     @property
     def leader(self) -> str | None:
-        """The name of the leader, or None."""
+        """The name of the current Raft leader, or None if there is no leader."""
         return self._view.truth.leader or None
 
     @property
     def nodes(self) -> Json:
-        """All nodes by name, as in a result."""
-        return nodes_json(self._view)
+        """The current state of each node, by node name.
+
+        Each value is a dictionary with the keys `role`, `status`, `availability`, `leader`,
+        `reachability`, `tasks`, `up` and `labels`. See `nodes` in `docs/reference/results.md`.
+        """
+        return serialize_nodes(self._view)
 
     @property
     def services(self) -> Json:
-        """All services by name, with their tasks, as in a result."""
-        return services_json(self._view)
+        """The current state of each service, by service name.
+
+        Each value is a dictionary with the keys `mode`, `replicas`, `running`, `image`,
+        `update_state`, `update_message`, `tasks` and, for jobs, `completed`. See `services` in
+        `docs/reference/results.md`.
+        """
+        return serialize_services(self._view)
 
     def tasks(self, service: str | None = None) -> list[Task]:
-        """Return the tasks of one service or of all, ended ones included, in order of slot."""
-        known = self._view.committed.services_by_name
-        chosen = [known[service]] if service is not None else list(known.values())
-        found = [task for facts in chosen for task in facts.tasks.values()]
-        return sorted(found, key=lambda task: (task.service_name, task.slot, task.id))
+        """Return the managers' task objects, including ended tasks, ordered by service and slot.
+
+        Args:
+            service: The name of a service, or None for all services.
+
+        Raises:
+            KeyError: The service doesn't exist.
+        """
+        services = self._view.committed.services_by_name
+        chosen = [services[service]] if service is not None else list(services.values())
+        tasks = [task for facts in chosen for task in facts.tasks.values()]
+        return sorted(tasks, key=lambda task: (task.service_name, task.slot, task.id))
 
     @property
     def state(self) -> Json:
-        """Nodes, services and Raft, as in a result."""
-        return state_json(self._view)
+        """The current `nodes`, `services` and `raft` state; see `docs/reference/results.md`."""
+        return serialize_state(self._view)
 
     @property
     def violations(self) -> list[tuple[str, Violation]]:
-        """Invariants that were broken, each with its name."""
+        """The invariant violations so far, as pairs of the invariant's name and the violation."""
         return [
             (invariant.name, violation)
             for invariant in self._runner.simulation.monitor.invariants
@@ -453,12 +603,12 @@ class Cluster:
 
     @property
     def trace(self) -> Trace:
-        """The records so far."""
+        """A snapshot of the trace records so far."""
         return Trace(self._runner.world.trace)
 
     @property
     def digest(self) -> str:
-        """The digest over the execution so far."""
+        """A hash of the execution so far (`sha256:…`). Identical runs have equal digests."""
         return self._runner.world.digest
 
     @property
@@ -474,7 +624,7 @@ def _warn_of_misspelt_images(scenario: Scenario) -> None:
     """
     used = [service.task.container.image for service in scenario.services]
     repositories = set(map(repository, used))
-    for name, note in unused_image_notes(scenario).items():
+    for name, note in format_unused_image_warnings(scenario).items():
         is_other_tag = ":" in name.rpartition("/")[2] and repository(name) in repositories
         if did_you_mean(name, used) and not is_other_tag:
             warnings.warn(note, stacklevel=3)

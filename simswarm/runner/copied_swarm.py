@@ -1,11 +1,11 @@
-"""Gives a simulated swarm the state of the real one that a scenario's `copy` describes.
+"""Initialises a simulated swarm from a snapshot of a real swarm (the scenario's `copy` section).
 
     formation ──> drain nodes, switch others off ──> deploy, with tasks on their real nodes
               ──> they run ──> pause nodes ──> t = 0
 
-A copy has fingerprints in place of values, and a client may have them too (`environment.py`). So
-each request is compared with the stored object first, and a value that stands for the stored one is
-replaced by it. The managers then see a change only where the real ones would.
+A copy stores fingerprints instead of sensitive values, and a client may send fingerprints too. Each
+request is therefore compared with the stored object, and equivalent values are replaced by the
+stored values. The simulated managers then detect a change only where the real managers would.
 """
 
 from __future__ import annotations
@@ -15,14 +15,18 @@ from collections.abc import Callable
 from typing import Any
 
 from simswarm.runner.bootstrap import POLL_INTERVAL, TIMEOUT, FormationFailed
-from simswarm.runner.sim_settings import simulated_image
+from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.waiting import is_ready
-from simswarm.scenario.copied_constraints import constraint_parts, copied_constraint, subnet_label
-from simswarm.scenario.host_names import strip_encoded_hosts
+from simswarm.scenario.copied_constraints import (
+    format_subnet_label,
+    rewrite_copied_constraint,
+    split_constraint,
+)
+from simswarm.scenario.host_names import strip_host_name_hashes
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.model import ImageBehaviour, Scenario
-from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, hidden_fingerprint
+from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, extract_fingerprint
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import Value, label, replace
 from simswarm.swarm.model.image_names import repository
@@ -30,41 +34,50 @@ from simswarm.swarm.model.objects import is_terminal
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import Availability, ContainerSpec, ServiceSpec
 from simswarm.swarm.wire import control
-from simswarm.worlds.sim.machine.images import KnownService
+from simswarm.worlds.sim.machine.images import ObservedService
 from simswarm.worlds.sim.world import World
 
 FIRST_END: Duration = 2 * MINUTE
-"""The longest wait for the first task of a service to fail or to end."""
+"""The timeout for waiting until a service whose tasks exit has had its first task terminate."""
 
 
 class CopiedSwarm:
-    """The `copy` of one run. Without one, it changes nothing."""
+    """Reproduces a real swarm's state, from the scenario's `copy` section, in the simulation.
+
+    It does nothing if the scenario has no such section.
+    """
 
     def __init__(self, world: World, view: ClusterView, scenario: Scenario) -> None:
         self._world, self._view, self._scenario = world, view, scenario
         self._copy = scenario.copy_of or Copy()
-        self._unplaced = {name: one.tasks for name, one in self._copy.services.items() if one.tasks}
-        self._hidden = [one.value for one in scenario.all_variables.values() if one.is_hidden]
+        self._unplaced = {
+            name: service.tasks for name, service in self._copy.services.items() if service.tasks
+        }
+        self._hidden = [
+            variable.value for variable in scenario.all_variables.values() if variable.is_hidden
+        ]
         """The fingerprints that stand for the scenario's secret variables."""
         self._contents: dict[tuple[str, str], bytes] = {}
         """The data of secrets and configs, by kind and name."""
         self.warnings: list[str] = []
-        """Differences that the copy can't see, in the order of the requests."""
+        """Warnings about changes that the copy can't detect, in request order."""
 
     # ── the beginning ────────────────────────────────────────────────────────────────────────
 
     def prepare(self) -> None:
-        """Describe the services to the engines, and take nodes out of service, before the deploy.
+        """Apply the real swarm's container behaviour and node states before the stack is deployed.
+
+        Nodes that are drained or down in the real swarm are drained or crashed.
 
         Raises:
-            FormationFailed: the managers that are left can't do that.
+            FormationFailed: The remaining managers can't update the nodes.
         """
         for spec in self._scenario.services:
             if (known := self._copy.services.get(spec.name)) is not None:
                 container = spec.task.container
-                behaviour = simulated_image(known.behaviour(ImageBehaviour()))
+                behaviour = build_simulated_image(known.apply_observed_behaviour(ImageBehaviour()))
                 program = container.command + container.args
-                self._world.images.services[spec.name] = KnownService(
+                self._world.images.services[spec.name] = ObservedService(
                     container.image, program, behaviour
                 )
         if self._scenario.copy_of is not None:
@@ -76,16 +89,24 @@ class CopiedSwarm:
         down = [name for name, node in self._copy.nodes.items() if node.down]
         for name in down:
             self._world.crash(name, "unsynced")
-        self._wait(lambda: all(map(self._is_down, down)), f"{', '.join(down)} can't be marked down")
+        self._wait_until(
+            lambda: all(map(self._is_down, down)), f"{', '.join(down)} could not be marked down"
+        )
 
     def pause_nodes(self) -> None:
-        """Pause the nodes that are paused in the real swarm; they must have their tasks by now."""
+        """Set availability `pause` on the nodes that are paused in the real swarm.
+
+        Their tasks must already be assigned, because a paused node accepts no new tasks.
+        """
         self._set_availability(Availability.PAUSE)
 
     def is_ready(self) -> bool:
-        """True if all services are ready, as far as the real ones are, and those whose tasks end
-        have shown that."""
-        if not is_ready(self._view, self._incomplete_services()):
+        """Return True if all services are ready, except those degraded in the real swarm too.
+
+        In addition, each service whose tasks exit must have had a task end, unless `FIRST_END` has
+        passed.
+        """
+        if not is_ready(self._view, self._find_incomplete_services()):
             return False
         services = self._view.committed.services_by_name
         return self._world.t >= FIRST_END or all(
@@ -94,19 +115,22 @@ class CopiedSwarm:
             if known.ends and name in services
         )
 
-    def _incomplete_services(self) -> set[str]:
-        """Return the services that lack tasks in the real swarm, and run all the others here."""
-        found = set()
+    def _find_incomplete_services(self) -> set[str]:
+        """Return the services that are missing replicas in the real swarm too.
+
+        A service is included once it runs at least as many tasks as it does in the real swarm.
+        """
+        incomplete = set()
         for name, known in self._copy.services.items():
             facts = self._view.committed.services_by_name.get(name)
             if facts is not None and known.tasks is not None:
                 count = len(known.tasks)
-                if not count or count <= self._view.really_running(facts) < facts.desired:
-                    found.add(name)
-        return found
+                if not count or count <= self._view.count_running_containers(facts) < facts.desired:
+                    incomplete.add(name)
+        return incomplete
 
     def _is_down(self, name: str) -> bool:
-        facts = self._view.committed.node_named(name)
+        facts = self._view.committed.find_node(name)
         return facts is not None and facts.is_down
 
     def _set_availability(self, availability: Availability) -> None:
@@ -115,39 +139,46 @@ class CopiedSwarm:
                 self._update_node(name, availability)
 
     def _update_node(self, name: str, availability: Availability) -> None:
-        answers: list[control.Result | None] = []
-        while not any(isinstance(answer, control.NodeResult) for answer in answers):
-            facts = self._view.committed.node_named(name)
-            if facts is None or len(answers) > 5:
-                raise FormationFailed(f"copy: the availability of {name} can't be set")
-            spec, count = replace(facts.node.spec, availability=availability), len(answers)
+        responses: list[control.Result | None] = []
+        while not any(isinstance(response, control.NodeResult) for response in responses):
+            facts = self._view.committed.find_node(name)
+            if facts is None or len(responses) > 5:
+                raise FormationFailed(f"copy: failed to set the availability of node {name}")
+            spec, count = replace(facts.node.spec, availability=availability), len(responses)
             request = control.UpdateNode(facts.node.id, facts.node.meta.version, spec)
             manager = next(filter(self._view.truth.is_up, self._scenario.cluster.manager_names))
-            self._world.call(manager, request, answers.append, 20 * SECOND)
-            while len(answers) == count:
+            self._world.call(manager, request, responses.append, 20 * SECOND)
+            while len(responses) == count:
                 self._world.run(self._world.now + POLL_INTERVAL)
 
-    def _wait(self, is_done: Callable[[], bool], failure: str) -> None:
+    def _wait_until(self, is_done: Callable[[], bool], failure: str) -> None:
         end = self._world.now + TIMEOUT
         while not is_done():
             if self._world.now > end:
-                raise FormationFailed(f"copy: {failure}: most managers must be up")
+                raise FormationFailed(f"copy: {failure}: a majority of the managers must be up")
             self._world.run(self._world.now + SECOND)
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
     def adapt(self, request: Value) -> Value:
-        """Return the request that does in the copy what a client's would do in the real swarm."""
+        """Rewrite a control API request to behave in the simulated copy as in the real swarm."""
         if self._scenario.copy_of is None:
             return request
         match request:
             case control.CreateService(spec) if spec.name in self._unplaced:
-                return control.RestoreService(self._with_nodes(spec), self._places(spec.name))
+                return control.RestoreService(
+                    self._with_translated_constraints(spec), self._pop_initial_placements(spec.name)
+                )
             case control.CreateService(spec):
-                return replace(request, spec=self._with_nodes(spec))
+                return replace(request, spec=self._with_translated_constraints(spec))
             case control.UpdateService(id, _, spec):
-                self._note_mended_failure(spec)
-                return replace(request, spec=self._with_nodes(self._with_stored_values(id, spec)))
+                self._warn_of_assumed_fix(spec)
+                return replace(
+                    request,
+                    spec=self._with_translated_constraints(
+                        self._reuse_stored_spec_values(id, spec)
+                    ),
+                )
             case control.CreateSecretOrConfig(kind, spec):
                 self._contents[kind, spec.name] = spec.data
             case control.UpdateSecretOrConfig(kind, _, _, spec) if spec.data:
@@ -156,31 +187,36 @@ class CopiedSwarm:
                     return replace(request, spec=replace(spec, data=b""))
         return request
 
-    def _note_mended_failure(self, spec: ServiceSpec) -> None:
+    def _warn_of_assumed_fix(self, spec: ServiceSpec) -> None:
         known, container = self._world.images.services.get(spec.name), spec.task.container
-        if known is None or known.runs(container.image, container.command + container.args):
+        if known is None or known.matches(container.image, container.command + container.args):
             return
         if known.without_failures() != known.behaviour:
             self.warnings.append(
-                f"{spec.name} fails at every start in the real swarm; the copy only guesses that "
-                "its new image or command mends that"
+                f"{spec.name} fails at every start in the real swarm; the copy assumes that "
+                "its new image or command fixes the failure"
             )
 
-    def _places(self, service: str) -> tuple[tuple[int, str], ...]:
-        """Return the slots and node ids of a service's first tasks, once."""
+    def _pop_initial_placements(self, service: str) -> tuple[tuple[int, str], ...]:
+        """Remove and return the slots and node ids of a service's initial tasks."""
         nodes = {facts.node.name: id for id, facts in self._view.committed.nodes.items()}
         return tuple((slot, nodes[name]) for slot, name in self._unplaced.pop(service).items())
 
-    def _with_nodes(self, spec: ServiceSpec) -> ServiceSpec:
+    def _with_translated_constraints(self, spec: ServiceSpec) -> ServiceSpec:
         machines, placement = self._scenario.cluster.machines, spec.task.placement
-        hostnames = {one.name: one.description.hostname for one in machines}
-        for key, _, value in map(constraint_parts, placement.constraints):
+        hostnames = {machine.name: machine.description.hostname for machine in machines}
+        for key, _, value in map(split_constraint, placement.constraints):
             is_subnet = key == "node.ip" and "/" in value
-            if is_subnet and not any(label(one.labels, subnet_label(value)) for one in machines):
-                hint = f"give those that are in it the label {subnet_label(value)}=inside"
+            if is_subnet and not any(
+                label(machine.labels, format_subnet_label(value)) for machine in machines
+            ):
+                hint = (
+                    f"give the nodes in that subnet the label {format_subnet_label(value)}=inside"
+                )
                 self.warnings.append(f"{spec.name}: no node of the copy is in {value}; {hint}")
         constraints = tuple(
-            copied_constraint(text, self._copy.nodes, hostnames) for text in placement.constraints
+            rewrite_copied_constraint(text, self._copy.nodes, hostnames)
+            for text in placement.constraints
         )
         task = replace(spec.task, placement=replace(placement, constraints=constraints))
         return replace(spec, task=task)
@@ -188,14 +224,18 @@ class CopiedSwarm:
     def _is_same_content(self, name: str, stored: bytes, sent: bytes) -> bool:
         if fingerprint(stored) == fingerprint(UNKNOWN_SECRET) != fingerprint(sent):
             self.warnings.append(
-                f"the copy doesn't know the content of {name}, and takes it to be unchanged; "
+                f"the copy doesn't know the content of {name}, and assumes that it is unchanged; "
                 "if you have changed it, the real deploy fails"
             )
             return True
-        return hidden_fingerprint(stored.decode(errors="replace")) == fingerprint(sent)
+        return extract_fingerprint(stored.decode(errors="replace")) == fingerprint(sent)
 
-    def _with_stored_values(self, id: str, spec: ServiceSpec) -> ServiceSpec:
-        """Keep the stored values that a new spec repeats. Tasks may have the previous spec."""
+    def _reuse_stored_spec_values(self, id: str, spec: ServiceSpec) -> ServiceSpec:
+        """Return `spec` with its unchanged values in the form that the managers have stored.
+
+        Environment variables are compared with both the current and the previous spec, because
+        tasks may still run the previous one.
+        """
         facts = self._view.committed.services.get(id)
         if facts is None:
             return spec
@@ -205,12 +245,16 @@ class CopiedSwarm:
             placement = replace(spec.task.placement, platforms=running.placement.platforms)
             spec = replace(spec, task=replace(spec.task, placement=placement))
         for stored in filter(None, (facts.service.spec, facts.service.previous_spec)):
-            container = self._with_env(spec.name, stored.task.container, container)
+            container = self._reuse_stored_env_values(spec.name, stored.task.container, container)
         current = facts.service.spec.task.container
-        container = self._with_texts(current, _with_folders(current, container))
+        container = self._reuse_stored_masked_strings(
+            current, _with_stored_bind_sources(current, container)
+        )
         return replace(spec, task=replace(spec.task, container=container))
 
-    def _with_env(self, service: str, old: ContainerSpec, new: ContainerSpec) -> ContainerSpec:
+    def _reuse_stored_env_values(
+        self, service: str, old: ContainerSpec, new: ContainerSpec
+    ) -> ContainerSpec:
         stored = {entry.partition("=")[0]: entry.partition("=")[2] for entry in old.env}
         entries = []
         for entry in new.env:
@@ -220,46 +264,52 @@ class CopiedSwarm:
         return replace(new, env=tuple(entries))
 
     def _is_same_value(self, service: str, name: str, stored: str, sent: str) -> bool:
-        digits, bare = hidden_fingerprint(stored), strip_encoded_hosts(sent)
+        digits, bare = extract_fingerprint(stored), strip_host_name_hashes(sent)
         if digits is None:
-            return bare == fingerprint(stored.encode()) or self._is_same_text(stored, sent)
+            return bare == fingerprint(stored.encode()) or self._is_same_string(stored, sent)
         if sent == stored or digits in (bare, fingerprint(sent.encode())):
             return True
-        if sent in self._hidden or not any(one in sent for one in self._hidden):
+        if sent in self._hidden or not any(hidden in sent for hidden in self._hidden):
             return False
         self.warnings.append(
-            f"{service}: {name} has a secret variable inside, so it can't be compared with the "
-            "copy's fingerprint and is taken to be unchanged; copy the swarm with --with-env"
+            f"{service}: {name} contains a secret variable, so it can't be compared with the "
+            "copy's fingerprint and is assumed to be unchanged; copy the swarm with --with-env"
         )
         return True
 
-    def _is_same_text(self, stored: str, sent: str) -> bool:
-        """True if `sent` is `stored` with fingerprints in place of secret variables."""
+    def _is_same_string(self, stored: str, sent: str) -> bool:
+        """Return True if two strings are equal, matching secret values by their fingerprints."""
         parts = re.split(f"({'|'.join(map(re.escape, self._hidden)) or '(?!)'})", sent)
         if len(parts) == 1:
             return stored == sent
         found = re.fullmatch("(.+)".join(map(re.escape, parts[::2])), stored, re.DOTALL)
         values = found.groups() if found else ()
-        expected = list(map(strip_encoded_hosts, parts[1::2]))
+        expected = list(map(strip_host_name_hashes, parts[1::2]))
         return [fingerprint(value.encode()) for value in values] == expected
 
-    def _with_texts(self, old: Any, new: Any) -> Any:
-        """Keep the texts that have a secret variable inside, such as commands and labels."""
+    def _reuse_stored_masked_strings(self, old: Any, new: Any) -> Any:
+        """Return the new container spec, reusing old strings that differ only by masked secrets."""
         if old == new or type(old) is not type(new) or not self._hidden:
             return new
         match new:
-            case str() if self._is_same_text(old, new):
+            case str() if self._is_same_string(old, new):
                 return old
             case tuple() if len(old) == len(new):
-                return tuple(map(self._with_texts, old, new))
+                return tuple(map(self._reuse_stored_masked_strings, old, new))
             case Value():
                 fields = ((key, getattr(old, key)) for key in new.__struct_fields__)
-                return replace(new, **{k: self._with_texts(v, getattr(new, k)) for k, v in fields})
+                return replace(
+                    new,
+                    **{k: self._reuse_stored_masked_strings(v, getattr(new, k)) for k, v in fields},
+                )
         return new
 
 
-def _with_folders(old: ContainerSpec, new: ContainerSpec) -> ContainerSpec:
-    """Keep the real sources of relative bind mounts, which a simulated client puts in `FOLDER`."""
+def _with_stored_bind_sources(old: ContainerSpec, new: ContainerSpec) -> ContainerSpec:
+    """Return the new container spec with the real host paths of its relative bind mounts.
+
+    The simulated client resolves relative paths against the placeholder directory `FOLDER`.
+    """
     sources = {mount.target: mount.source for mount in old.mounts if mount.kind == "bind"}
     mounts = []
     for mount in new.mounts:

@@ -4,7 +4,7 @@ Dask's own executor waits indefinitely for workers, and leaves futures unresolve
 dies while their results are fetched. Here every job races against one watchdog, on the client's
 event loop.
 
-Not here: connecting to a scheduler and checking its workers (`executor.py`).
+`executor.py` connects to the scheduler and checks its workers.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ class DaskExecutor(futures.Executor):
     """An executor whose futures fail with `WorkersLost` instead of waiting indefinitely."""
 
     def __init__(self, client: Any, notify: Callable[[str], None]) -> None:
-        """Take over a connected client. `notify` gets messages for the user, in another thread."""
+        """Wrap a connected Dask client.
+
+        `notify` is called from another thread with status messages for the user.
+        """
         self._client = client
         self._notify = notify
         self._scheduler = f"the Dask scheduler at {client.scheduler.address}"
@@ -43,14 +46,14 @@ class DaskExecutor(futures.Executor):
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> futures.Future[T]:
         """Call a function on a worker."""
-        job = self._run(function, args, kwargs)
+        job = self._run_job(function, args, kwargs)
         future = asyncio.run_coroutine_threadsafe(job, self._client.loop.asyncio_loop)
         self._pending.add(future)
         future.add_done_callback(self._pending.discard)
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Disconnect from the cluster, which drops the unfinished jobs and keeps running."""
+        """Disconnect from the Dask cluster and abandon unfinished jobs; the cluster stays up."""
         if wait and not cancel_futures:
             futures.wait(self._pending.copy())
         # Dask logs tracebacks if it is closed while it tries to reconnect.
@@ -63,7 +66,7 @@ class DaskExecutor(futures.Executor):
         finally:
             logger.disabled = was_disabled
 
-    async def _run(
+    async def _run_job(
         self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> T:
         async def fetch() -> T:
@@ -72,7 +75,7 @@ class DaskExecutor(futures.Executor):
             return result
 
         if self._watchdog is None:
-            self._watchdog = asyncio.create_task(self._watch())
+            self._watchdog = asyncio.create_task(self._wait_for_cluster_failure())
         job = asyncio.create_task(fetch())
         try:
             await asyncio.wait([job, self._watchdog], return_when=asyncio.FIRST_COMPLETED)
@@ -87,8 +90,8 @@ class DaskExecutor(futures.Executor):
         finally:
             job.cancel()
 
-    async def _watch(self) -> str:
-        """Return the reason as soon as the cluster can't finish jobs any more."""
+    async def _wait_for_cluster_failure(self) -> str:
+        """Wait until the cluster can no longer finish jobs, and return the reason."""
         deadline = None
         while (workers := await self._count_workers()) is not None:
             if workers:
@@ -105,7 +108,7 @@ class DaskExecutor(futures.Executor):
         return f"lost the connection to {self._scheduler}: check that it is running and reachable"
 
     async def _count_workers(self) -> int | None:
-        """Return the number of workers; None if the scheduler is lost."""
+        """Return the number of workers, or None if the scheduler is unreachable."""
         if self._client.status != "running":
             return None
         try:

@@ -1,4 +1,4 @@
-"""`Cluster.env`: the SimPy environment of users' processes, whose time is in seconds.
+"""Implements `Cluster.env`, a SimPy environment that runs user processes alongside the swarm.
 
 The kernel counts integer nanoseconds from before the swarm was formed, so users' events have a
 queue of their own. The swarm runs up to the time of the next event, and waits while that is
@@ -7,7 +7,7 @@ processed. A process therefore sees and changes the swarm just as code between t
 
 Invariants:
     I1. Whenever a user's code runs, `now` is the swarm's time.
-    I2. Processes that only wait and look change no digest.
+    I2. Processes that only wait and read state don't change the digest.
 """
 
 from __future__ import annotations
@@ -23,19 +23,34 @@ from simpy.core import Infinity, StopSimulation
 from simpy.events import NORMAL, EventPriority
 
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
+from simswarm.swarm.base.time import (
+    MILLISECOND,
+    SECOND,
+    Duration,
+    Instant,
+    Span,
+    parse_duration_argument,
+)
 
 STEP: Duration = 10 * MILLISECOND
-"""Time advances in steps of this length while a command runs."""
+"""The step by which simulated time advances while waiting for a docker command."""
 Poll = Callable[[], str | None]
-"""Returns the output of a command, or None while it runs; raises its error."""
+"""A function that polls a docker command and returns its output, or None if it is still running.
+
+It raises the command's error if the command has failed.
+"""
 
 
 class SwarmEnvironment(Environment):
-    """A `simpy.Environment` that moves a swarm along. `now` is in seconds since the swarm was up.
+    """A `simpy.Environment` whose clock drives a simulated swarm. Get it from `Cluster.env`.
 
-    An exception that ends a process, and that no other process catches, is raised by the call that
-    let time pass.
+    `now` is in seconds since time 0. An uncaught exception in a process is raised by the call that
+    advanced the time.
+
+    Args:
+        run_swarm: Runs the swarm up to a time in nanoseconds.
+        send: Starts a docker command line with its standard input, and returns a function that
+            polls for the output.
     """
 
     def __init__(
@@ -47,29 +62,60 @@ class SwarmEnvironment(Environment):
         self._is_in_event = False
 
     def timeout(self, delay: Span = 0, value: Any = None) -> Timeout:
-        """Return an event that happens after `delay`: seconds, or a text such as `"500ms"`."""
-        seconds = duration_argument(delay) / SECOND if isinstance(delay, str) else delay
+        """Return an event that is triggered after a delay.
+
+        Args:
+            delay: The delay in seconds, or a string such as `"500ms"`.
+            value: The value that `yield` returns.
+        """
+        seconds = parse_duration_argument(delay) / SECOND if isinstance(delay, str) else delay
         return Timeout(self, seconds, value)
 
     def docker(self, line: str, stdin: str | bytes = b"") -> Process:
-        """Start a docker command line, and return the event of its end; see `Cluster.docker`.
+        """Start a docker command without blocking. This is `Cluster.docker` for processes.
 
-        `yield` gives the command's output, or raises `CommandFailed`. A command line that
-        docker's client refuses raises at once.
+        Args:
+            line: The command line, with or without the word `docker`. An invalid command line
+                raises an error immediately.
+            stdin: The standard input, for commands that read `-`.
+
+        Returns:
+            An event. Yielding it returns the command's output, or raises `CommandFailed`.
         """
-        return self.process(self._wait_for(self._send(line, stdin)))
+        return self.process(self._wait_for_command(self._send(line, stdin)))
 
-    def _wait_for(self, poll: Poll) -> Generator[Event, None, str]:
+    def _wait_for_command(self, poll: Poll) -> Generator[Event, None, str]:
         while (output := poll()) is None:
             yield self.timeout(STEP / SECOND)
         return output
 
     def run(self, until: float | Event | None = None) -> Any:
-        """Run processes and swarm until a time in seconds, an event, or no process waits."""
-        self.require_outside("env.run(…)", "yield the event, or swarm.env.timeout(SECONDS)")
+        """Run the processes and the swarm.
+
+        Args:
+            until: A time in seconds, or an event to wait for. With None, run until no process has a
+                scheduled event.
+
+        Returns:
+            The value of `until` if that is an event, otherwise None.
+
+        Raises:
+            FailedPrecondition: The caller is a process, or all processes wait indefinitely.
+        """
+        self.require_outside_process("env.run(…)", "yield the event, or swarm.env.timeout(SECONDS)")
         return super().run(until)
 
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
+        """Schedule an event. Its time is rounded to nanoseconds.
+
+        Args:
+            event: The event.
+            priority: The order among simultaneous events; lower values come first.
+            delay: The delay in seconds.
+
+        Raises:
+            ValueError: The delay is NaN.
+        """
         if isnan(delay):  # at the head of the queue it would hold up all other events
             raise ValueError("delay: expected a number of seconds, found nan")
         # whole nanoseconds, so that ten waits of 0.1 s end at 1.0 s
@@ -77,12 +123,19 @@ class SwarmEnvironment(Environment):
         heappush(self._queue, (at, priority, next(self._eid), event))
 
     def step(self) -> None:
-        self.require_outside("env.step()", "yield an event")
+        """Run the swarm up to the next scheduled event, and process that event.
+
+        Raises:
+            FailedPrecondition: The caller is a process, or all processes wait indefinitely.
+        """
+        self.require_outside_process("env.step()", "yield an event")
         if self._queue:
             at, _, _, event = self._queue[0]
             if at == Infinity:
-                raise FailedPrecondition("every process waits forever: give env.run an end")
-            self._move_to(round(at * SECOND))
+                raise FailedPrecondition(
+                    "no SimPy process will ever resume; set an end time with env.run(until=…)"
+                )
+            self._advance_clock_to(round(at * SECOND))
             event.callbacks.append(_raise_uncaught)
         self._is_in_event = True
         try:
@@ -91,24 +144,42 @@ class SwarmEnvironment(Environment):
             self._is_in_event = False
 
     def advance_to(self, to: Instant) -> None:
+        """Advance the SimPy processes and the swarm to the given time, for `Cluster.advance`.
+
+        Args:
+            to: The time, in nanoseconds.
+        """
         # an exception in `run` leaves its stop event in the queue
         while self.peek() <= to / SECOND:
             with suppress(StopSimulation):
                 self.step()
-        self._move_to(to)
+        self._advance_clock_to(to)
 
-    def _move_to(self, to: Instant) -> None:
+    def _advance_clock_to(self, to: Instant) -> None:
         self._now = max(self._now, to / SECOND)
         self._run_swarm(to)
 
-    def require_outside(self, call: str, instead: str) -> None:
+    def require_outside_process(self, call: str, instead: str) -> None:
+        """Check that a blocking method was not called from inside a process.
+
+        Args:
+            call: The blocking call, for the error message.
+            instead: The alternative that the error message suggests.
+
+        Raises:
+            FailedPrecondition: The caller is a process.
+        """
         if self._is_in_event:
-            raise FailedPrecondition(f"{call} blocks, so a process can't call it: {instead}")
+            raise FailedPrecondition(
+                f"{call} is a blocking call and can't be used in a process: {instead}"
+            )
 
 
 def _raise_uncaught(event: Event) -> None:
-    """Raise the error of a failed event itself. SimPy raises a copy made from its `args`, which
-    fails for many classes of errors."""
+    """Raise the original exception of a failed event.
+
+    SimPy raises a copy built from the exception's `args`, which fails for many exception classes.
+    """
     if not event.ok and not event.defused:
         event.defused = True
         error: Any = event.value

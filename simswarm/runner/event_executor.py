@@ -1,12 +1,12 @@
-"""Execute the actions of a scenario's events, and undo them after `for`.
+"""Executes the actions of a scenario's events, and reverts them when their duration expires.
 
 Actions such as `scale` or `drain` become docker commands; faults change the world at once.
 
 Invariants:
-    I1. Every event is recorded when it fires, with the nodes its targets meant at that moment.
+    I1. Every event is recorded when it fires, with the nodes that its targets resolved to.
     I2. An action without effect gives a warning, and `action_results` records it.
 
-Not here: when events fire (`timeline.py`), what conversations ask for (`docker/client/`).
+Events are scheduled in `timeline.py`. Docker commands are implemented in `docker/client/`.
 """
 
 from __future__ import annotations
@@ -17,25 +17,30 @@ from functools import partial
 from typing import Any, NamedTuple, assert_never
 
 from simswarm.docker.client import Done, operations
-from simswarm.docker.client.pinning import unpinned_images
-from simswarm.runner.boots import Boots
-from simswarm.runner.bootstrap import joining_config
-from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
-from simswarm.runner.images import ImageEvents, digest_lookup
+from simswarm.docker.client.pinning import find_unpinned_images
+from simswarm.runner.boots import BootTracker
+from simswarm.runner.bootstrap import build_joining_config
+from simswarm.runner.client import ClientRequest, Clients, build_docker_request, get_join_token
+from simswarm.runner.images import ImageEventHandler, build_digest_lookup
 from simswarm.runner.node_faults import MachineFault, MachineFaults
-from simswarm.runner.operator import OperatorAction, operator_request, set_availability
-from simswarm.runner.patching import Patches
+from simswarm.runner.operator import OperatorAction, build_operator_request, set_availability
+from simswarm.runner.patching import PatchRunner
 from simswarm.runner.recorded_calls import RecordedCalls
-from simswarm.runner.sim_settings import link_fault
+from simswarm.runner.sim_settings import convert_link_fault
 from simswarm.runner.state.event_log import EventLog, Firing
-from simswarm.runner.state.targets import Resolver, absent, is_random
+from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
+from simswarm.runner.topology_faults import (
+    Links,
+    find_links_between,
+    find_named_switches,
+    find_outgoing_links,
+)
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
-from simswarm.scenario.grammar.targets import Group, Target, write_target
+from simswarm.scenario.grammar.targets import Group, Target, serialize_target
 from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Duration
@@ -45,22 +50,23 @@ from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
 from simswarm.worlds.sim.world import World
 
-LOG_FOLDERS = ("wal/", "snap/")
-"""The folders of a manager's log and snapshots."""
-CANT_COME_BACK = "{} can't come back: a manager that has lost its disk must join again"
+LOG_DIRECTORIES = ("wal/", "snap/")
+"""The directories of a manager's Raft log and snapshots."""
+CANNOT_RESTART_MESSAGE = "{} can't restart: a manager that has lost its disk must rejoin the swarm"
 
 
-class Undo(NamedTuple):
-    """The nodes that an event changed, and how to end the change."""
+class UndoAction(NamedTuple):
+    """The nodes that an event affected, and the callback that reverts its effect."""
 
     nodes: tuple[str, ...] = ()
     end: Callable[[], object] | None = None
     waiting: Firing | None = None
-    """The firing, if it must take effect before the change ends."""
+    """The event's execution record, if the action has a delayed effect that may still be pending.
+    """
 
 
 class EventExecutor:
-    """Carries out the actions of one run."""
+    """Executes the actions of a scenario's events."""
 
     def __init__(
         self,
@@ -75,11 +81,11 @@ class EventExecutor:
         self._view = view
         self._clients = clients
         self.calls = RecordedCalls(world, clients.adapt)
-        self.patches = Patches(world, view, clients)
+        self.patches = PatchRunner(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
-        self._images = ImageEvents(world, scenario)
-        self._registry = digest_lookup(world, scenario)
+        self._images = ImageEventHandler(world, scenario)
+        self._registry = build_digest_lookup(world, scenario)
         self._number = 0
         """The index of the current event in the file."""
         self._firing = Firing()
@@ -92,7 +98,7 @@ class EventExecutor:
         self._cluster = scenario.cluster
         self._scenario = scenario
         self.machine_faults = MachineFaults(world, scenario.cluster.machines)
-        self.boots = Boots(world, scenario.cluster, self._start_node)
+        self.boots = BootTracker(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
@@ -100,61 +106,61 @@ class EventExecutor:
         """Events that did nothing or whose command failed, without `may_fail`: event number → the
         first reason. A served swarm reports these at once; verdicts use `log`."""
         self.commands_sent, self.commands_ended = Counter[int](), Counter[int]()
-        """By event number. Commands that are repeated until they succeed aren't counted."""
+        """The numbers of commands by event index, excluding commands that have `retry`."""
 
-    def perform(self, number: int, event: Event) -> Undo:
-        """Carry out an event's action."""
+    def perform(self, number: int, event: Event) -> UndoAction:
+        """Execute an event's action, and return the information needed to undo it."""
         if key := event.raft_only_key:
-            raise InvalidSpec(f"'{key}' works only in a hunt of managers alone")
+            raise InvalidSpec(f"'{key}' is supported only in a Raft-only hunt, not in a full swarm")
         self._number, self._firing = number, Firing()
         self._firings[number] = self._firings.get(number, 0) + 1
-        done = self._dispatch(event, event.action)
+        done = self._dispatch_action(event, event.action)
         if self._firing.missed and not event.may_fail:
             self.failures.setdefault(number, self._firing.missed)
         self.log.add(number, event, self._firing)
         self._world.observe_routes()
         return done
 
-    def _dispatch(self, event: Event, action: actions.Action) -> Undo:
+    def _dispatch_action(self, event: Event, action: actions.Action) -> UndoAction:
         if isinstance(action, OperatorAction):
             return self._run_command(event, action)
         match action:
             case actions.Patch():
-                return self._patch(event, action)
+                return self._start_patch(event, action)
             case actions.Join():
-                return self._join(event, action)
+                return self._join_swarm(event, action)
             case actions.Leave():
-                return self._leave(event, action)
+                return self._leave_swarm(event, action)
             case actions.Docker():
-                return self._docker(event, action)
+                return self._run_docker_action(event, action)
             case actions.Call():
-                return self._call(event, action)
+                return self._call_control_api(event, action)
             case actions.Crash() | actions.Restart() | actions.Pause() | actions.Resume():
-                return self._process_fault(event, action)
+                return self._inject_process_fault(event, action)
             case actions.Slow() | actions.DiskFault() | actions.ClockFault():
-                return self._machine_fault(event, action)
+                return self._inject_machine_fault(event, action)
             case actions.Partition():
-                return self._partition(event, action)
+                return self._partition_network(event, action)
             case actions.LinkFault():
-                return self._link(event, action)
+                return self._inject_link_fault(event, action)
             case actions.Heal():
-                return self._heal(event, action)
+                return self._heal_network(event, action)
             case actions.ChangeImages():
                 return self._change_images(event, action)
             case actions.Push():
-                return self._push(event, action)
+                return self._push_images(event, action)
             case actions.RegistryFault():
-                return self._registry_fault(event, action)
+                return self._inject_registry_fault(event, action)
             case actions.ContainerFault():
-                return self._container_fault(event, action)
+                return self._inject_container_fault(event, action)
             case actions.Note():
-                return self._note(event, action)
+                return self._record_note(event, action)
             case actions.Reset() | actions.Replay() | actions.RaftRequest():
-                raise AssertionError("perform() refuses actions that need Raft alone")
+                raise AssertionError("perform() should have refused this Raft-only action")
             case _:
                 assert_never(action)
 
-    def undo(self, event: Event, done: Undo) -> None:
+    def undo(self, event: Event, done: UndoAction) -> None:
         """Undo an event's action."""
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=done.nodes, text=f"{verb} ends", undone=True)
@@ -164,14 +170,14 @@ class EventExecutor:
             done.end()
         self._world.observe_routes()
 
-    def nemesis(self, *, active: bool) -> None:
+    def record_nemesis_state(self, *, active: bool) -> None:
         """Record that the period of random faults (`nemesis`) begins or ends."""
         kinds = dict.fromkeys(event.verb for event in self._random_faults)
         count = len(self._random_faults)
-        what = f"{count} fault{'' if count == 1 else 's'}: {', '.join(kinds)}"
-        text = f"the nemesis begins: {what}" if active else "the nemesis is over"
+        summary = f"{count} fault{'' if count == 1 else 's'}: {', '.join(kinds)}"
+        text = f"the nemesis begins: {summary}" if active else "the nemesis ends"
         if active and not count:
-            text = "the nemesis begins, and finds nothing that it may do"
+            text = "the nemesis begins, but has no fault to inject"
         id = None if active else NEMESIS
         self._observe(id=id, action=NEMESIS, targets=(), text=text, remark=None)
 
@@ -180,19 +186,19 @@ class EventExecutor:
     def _resolve_targets(
         self, event: Event, targets: Sequence[Target], field: str = "target"
     ) -> tuple[tuple[str, ...], list[str]]:
-        """Return the nodes that targets refer to now, with remarks on missing ones."""
-        nodes = self._nodes(targets, field)
-        return nodes, self._missing_nodes(event, nodes, targets)
+        """Resolve an event's targets to node names, and describe any targets that don't match."""
+        nodes = self._resolve_nodes(targets, field)
+        return nodes, self._describe_missing_nodes(event, nodes, targets)
 
-    def _missing_nodes(
+    def _describe_missing_nodes(
         self, event: Event, nodes: Sequence[str], targets: Sequence[Target]
     ) -> list[str]:
-        unknown = absent(self._view, targets)
+        unknown = find_unknown_names(self._view, targets)
         if unknown:
             return [f"there is no node {' or '.join(unknown)}"]
-        return [] if nodes else [f"{event.verb}: there is no such node now"]
+        return [] if nodes else [f"{event.verb}: the target matches no node"]
 
-    def _nodes(self, targets: Sequence[Target], field: str) -> tuple[str, ...]:
+    def _resolve_nodes(self, targets: Sequence[Target], field: str) -> tuple[str, ...]:
         number, count = self._number, self._firings[self._number]
         # every firing of an event draws its own random targets
         suffix = f"/{count}" if count > 1 else ""
@@ -206,7 +212,7 @@ class EventExecutor:
             self.resolved.setdefault(number, {})[field] = nodes
         return nodes
 
-    def _record(
+    def _record_firing(
         self,
         event: Event,
         nodes: Sequence[str],
@@ -215,18 +221,23 @@ class EventExecutor:
         *,
         idle: str | bool = False,
     ) -> None:
-        """Record that an event fires, with a warning for the remarks.
+        """Record an event's execution in the trace, and report any `remarks` as a warning.
 
-        `idle`: the event does nothing, for this reason; True: the remarks are the reason.
+        If the event has no effect, `idle` is the reason, or True to use the remarks as the reason.
         """
         remark = "; ".join(remarks) or None
         if remark is not None:
-            self._warn(event, remark)
-        reason = (remark or f"{event.verb} finds nothing to do") if idle is True else idle or ""
+            self._add_warning(event, remark)
+        if idle is True:
+            reason = remark or f"{event.verb} has no effect"
+        elif idle is False:
+            reason = ""
+        else:
+            reason = idle
         self._view.action_results.record_event(event.id, "" if event.may_fail else reason)
         # a node that is down or paused already has the fault that the event asks for
-        is_in_force = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
-        if reason and not is_in_force and not isinstance(event.action, actions.Note):
+        is_already_active = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
+        if reason and not is_already_active and not isinstance(event.action, actions.Note):
             if not event.may_fail:
                 self.failures.setdefault(self._number, reason)
             # `restart: all` is a common way to end whatever crashes there were, if any.
@@ -236,42 +247,42 @@ class EventExecutor:
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
 
-    def _warn(self, event: Event, text: str) -> None:
+    def _add_warning(self, event: Event, text: str) -> None:
         where = f"line {event.line}" if event.line else f"event '{event.id}'"
         self.warnings.append(f"{where}: {text}")
 
-    def _note(self, event: Event, action: actions.Note) -> Undo:
-        """Record a note. After an event without effect, the note counts as without effect too."""
+    def _record_note(self, event: Event, action: actions.Note) -> UndoAction:
+        """Record a `note` event, which has no effect if the event that it follows had none."""
         idle = self._view.action_results.idle
         match event.trigger:
             case AfterEvent(id) if id in idle:
-                self._record(event, (), action.text, idle=idle[id])
+                self._record_firing(event, (), action.text, idle=idle[id])
             case _:
-                self._record(event, (), action.text)
-        return Undo()
+                self._record_firing(event, (), action.text)
+        return UndoAction()
 
     # ── operators ────────────────────────────────────────────────────────────────────────────
 
-    def _run_command(self, event: Event, action: OperatorAction) -> Undo:
+    def _run_command(self, event: Event, action: OperatorAction) -> UndoAction:
         field = "node" if isinstance(action, actions.Remove) else "target"
         targets = getattr(action, field, None)
         nodes, remarks = (
             ((), []) if targets is None else self._resolve_targets(event, targets, field)
         )
-        request = operator_request(action, nodes, self._registry, self._view)
+        request = build_operator_request(action, nodes, self._registry, self._view)
         idle = targets is not None and not nodes
-        self._record(event, nodes, request.method, remarks, idle=idle)
+        self._record_firing(event, nodes, request.method, remarks, idle=idle)
         if idle:
-            return Undo()
-        self._send(event, request)
+            return UndoAction()
+        self._send_request(event, request)
         if not isinstance(action, actions.Drain | actions.PauseNode):
-            return Undo(nodes)
+            return UndoAction(nodes)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
         end.event = event.id
-        return Undo(nodes, partial(self._clients.ask, end))
+        return UndoAction(nodes, partial(self._clients.ask, end))
 
-    def _send(self, event: Event, request: ClientRequest) -> None:
+    def _send_request(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
         command = self._firing.start_command(f"docker {without_secrets(request.method)}")
         request.on_attempt = command.record_attempt
@@ -282,123 +293,135 @@ class EventExecutor:
 
     def _on_command_done(self, number: int, event: Event, done: Done) -> None:
         self.commands_ended[number] += 1
-        for image in unpinned_images(done.warnings):
-            self._warn(
+        for image in find_unpinned_images(done.warnings):
+            self._add_warning(
                 event, f"image {image} could not be accessed on a registry to record its digest"
             )
         if done.error and not event.may_fail:
             self.failures.setdefault(number, without_secrets(done.error).strip())
 
-    def _patch(self, event: Event, action: actions.Patch) -> Undo:
+    def _start_patch(self, event: Event, action: actions.Patch) -> UndoAction:
         nodes, remarks = self._resolve_targets(event, action.target)
         if event in self.patches.under_way:
-            nodes, remarks = (), ["the previous patch is still under way: this one does nothing"]
+            nodes, remarks = (
+                (),
+                ["this patch is skipped because the previous patch is still running"],
+            )
         elif nodes and not any(map(self.patches.can_patch, nodes)):
-            nodes, remarks = (), ["none of these nodes is up and in the swarm: nothing is patched"]
-        self._record(event, nodes, "", remarks, idle=not nodes)
+            nodes, remarks = (), ["nothing was patched: no target node is a running swarm member"]
+        self._record_firing(event, nodes, "", remarks, idle=not nodes)
         if nodes:
             command = self._firing.start_command(f"patch {' '.join(nodes)}")
-            self.patches.start(event, nodes, partial(self._reboot, event), command.complete)
-        return Undo()
+            self.patches.start(event, nodes, partial(self._reboot_machine, event), command.complete)
+        return UndoAction()
 
-    def _join(self, event: Event, action: actions.Join) -> Undo:
-        """Let a machine join: a new one, one that has left, or one with a new disk."""
+    def _join_swarm(self, event: Event, action: actions.Join) -> UndoAction:
+        """Join a new machine, a former member, or a machine with a new disk to the swarm."""
         name, view = action.node, self._view
         if name not in view.nodes:
-            self._world.add_machine(joining_config(self._cluster, name))
+            self._world.add_machine(build_joining_config(self._cluster, name))
         elif name in view.truth.down and name in view.truth.lost_disks:
             self.boots.forget(name)
-            self._world.reinstall(joining_config(self._cluster, name))
+            self._world.reinstall(build_joining_config(self._cluster, name))
         others = [member for member in view.members if member != name]
-        managers = [member for member in others if view.truth.serves(member)] or others
+        managers = [
+            member for member in others if view.truth.is_functioning_manager(member)
+        ] or others
         words = f"swarm join --token {action.role} {' '.join(managers[:1])}"
-        self._record(event, (name,), f"{name}: {words}")
-        make = partial(operations.join, managers, current_token(view, action.role))
-        self._send(event, ClientRequest(words, make, host=name))
-        return Undo((name,))
+        self._record_firing(event, (name,), f"{name}: {words}")
+        make = partial(operations.join_swarm, managers, get_join_token(view, action.role))
+        self._send_request(event, ClientRequest(words, make, host=name))
+        return UndoAction((name,))
 
-    def _leave(self, event: Event, action: actions.Leave) -> Undo:
+    def _leave_swarm(self, event: Event, action: actions.Leave) -> UndoAction:
         """Run `docker swarm leave` on nodes; managers refuse it."""
         nodes, remarks = self._resolve_targets(event, action.target)
-        self._record(event, nodes, "", remarks, idle=not nodes)
+        self._record_firing(event, nodes, "", remarks, idle=not nodes)
         for name in nodes:
-            make = partial(operations.leave, force=False)
-            self._send(event, ClientRequest("swarm leave", make, host=name))
-        return Undo(nodes)
+            make = partial(operations.leave_swarm, force=False)
+            self._send_request(event, ClientRequest("swarm leave", make, host=name))
+        return UndoAction(nodes)
 
-    def _docker(self, event: Event, action: actions.Docker) -> Undo:
-        request = docker_request(self._world, self._view, action, self._scenario)
+    def _run_docker_action(self, event: Event, action: actions.Docker) -> UndoAction:
+        request = build_docker_request(self._world, self._view, action, self._scenario)
         nodes = () if request.host is None else (request.host,)
-        self._record(event, nodes, f"docker {without_secrets(request.method)}")
-        self._send(event, request)
-        return Undo()
+        self._record_firing(event, nodes, f"docker {without_secrets(request.method)}")
+        self._send_request(event, request)
+        return UndoAction()
 
-    def _call(self, event: Event, action: actions.Call) -> Undo:
+    def _call_control_api(self, event: Event, action: actions.Call) -> UndoAction:
         if action.node not in self._world.hosts:
-            self._record(event, (), action.text, [f"there is no node {action.node}"], idle=True)
-            return Undo()
-        self._record(event, (action.node,), action.text)
+            self._record_firing(
+                event, (), action.text, [f"there is no node {action.node}"], idle=True
+            )
+            return UndoAction()
+        self._record_firing(event, (action.node,), action.text)
         self.calls.perform(self._number, event.id, action)
-        return Undo()
+        return UndoAction()
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
 
-    def _process_fault(self, event: Event, action: Any) -> Undo:
+    def _inject_process_fault(self, event: Event, action: Any) -> UndoAction:
         truth, world = self._view.truth, self._world
         by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
                 lambda name: name not in truth.down or self.boots.is_booting(name),
                 "down already",
-                partial(self._crash, action),
+                partial(self._crash_node, action),
             ),
             "restart": (
                 lambda name: name in truth.down and not self._is_wiped(name),
                 "up",
-                self._switch_on,
+                self._power_on_machine,
             ),
             "pause": (truth.is_up, "not running", world.pause),
             "resume": (lambda name: name in truth.paused, "not paused", world.resume),
         }
         applies, current_state, execute = by_verb[event.verb]
-        nodes = self._nodes(action.target, "target")
-        switches = self._switches(action)
-        remarks = self._missing_nodes(event, nodes + switches, action.target)
+        nodes = self._resolve_nodes(action.target, "target")
+        switches = self._find_targeted_network_switches(action)
+        remarks = self._describe_missing_nodes(event, nodes + switches, action.target)
         affected = tuple(name for name in nodes if applies(name))
         idle = [name for name in nodes if name not in affected]
         wiped = [name for name in idle if self._is_wiped(name)]
         if wiped and event.verb == "restart":
-            remarks.append(CANT_COME_BACK.format(" and ".join(wiped)))
+            remarks.append(CANNOT_RESTART_MESSAGE.format(" and ".join(wiped)))
         elif idle:
             state = f"{'are' if len(idle) > 1 else 'is'} {current_state}"
             remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
-        self._record(event, nodes or switches, "", remarks, idle=not affected and not switches)
+        self._record_firing(
+            event, nodes or switches, "", remarks, idle=not affected and not switches
+        )
         for switch in switches:
             world.set_power(switch, is_on=event.verb == "restart")
         self._check_process_fault(action, nodes, affected)
         for name in affected:
             execute(name)
-        return Undo(affected, partial(self._end_process, event, affected, switches), self._firing)
+        return UndoAction(
+            affected, partial(self._end_process_fault, event, affected, switches), self._firing
+        )
 
     def _check_process_fault(
-        self, action: actions.OnNodes, nodes: Sequence[str], affected: Sequence[str]
+        self, action: actions.NodeAction, nodes: Sequence[str], affected: Sequence[str]
     ) -> None:
-        """Record a miss if a crash or pause doesn't bring nodes into the state that it asks for."""
+        """Mark the event as having had no effect if its crash or pause can't work as intended."""
         truth = self._view.truth
         down = [name for name in nodes if name in truth.down and name not in affected]
         if isinstance(action, actions.Pause) and down and len(down) == len(nodes):
-            self._firing.missed = f"nothing is paused: {down[0]} is down"
+            self._firing.missed = f"nothing was paused because {down[0]} is down"
         if not isinstance(action, actions.Crash):
             return
         spared = [name for name in down if name not in truth.lost_disks]
         if action.lose == "disk" and spared:
-            self._firing.missed = f"{spared[0]} is down already, and keeps its disk"
+            self._firing.missed = f"{spared[0]} was already down, so its disk was not erased"
         running = [name for name in affected if name not in truth.down]
         if action.at_effect is not None and running:
-            reason = f"{', '.join(running)} never reached effect {action.at_effect}: no crash"
-            self._require_start_or_stop(running, reason)
+            names = ", ".join(running)
+            reason = f"{names} never reached effect {action.at_effect}, so no crash occurred"
+            self._expect_node_state_change(running, reason)
 
-    def _require_start_or_stop(self, nodes: Sequence[str], reason: str) -> None:
-        """Count the current firing as missed until one of the nodes has started or stopped."""
+    def _expect_node_state_change(self, nodes: Sequence[str], reason: str) -> None:
+        """Count the current event as effective only once one of the nodes starts or stops."""
 
         def read_states() -> list[tuple[bool, int]]:
             return [(host.up, host.boot_number) for host in map(self._world.host, nodes)]
@@ -406,9 +429,12 @@ class EventExecutor:
         before = read_states()
         self._firing.pending = lambda: reason if read_states() == before else ""
 
-    def _switches(self, action: actions.OnNodes) -> tuple[str, ...]:
+    def _find_targeted_network_switches(self, action: actions.NodeAction) -> tuple[str, ...]:
         """Return the switches and racks whose power an action changes."""
-        named, off = named_switches(self._world.topology, action.target), self._world.switched_off
+        named, off = (
+            find_named_switches(self._world.topology, action.target),
+            self._world.switched_off,
+        )
         match action:
             case actions.Crash():
                 return tuple(name for name in named if name not in off)
@@ -416,11 +442,11 @@ class EventExecutor:
                 return tuple(name for name in off if name in named or Group.ALL in action.target)
         return ()
 
-    def _crash(self, action: actions.Crash, name: str) -> None:
+    def _crash_node(self, action: actions.Crash, name: str) -> None:
         if self.boots.is_booting(name):
             self.boots.interrupt(name, action)
             return
-        self.boots.set_off(name, is_off=action.stops_machine)
+        self.boots.set_powered_off(name, is_off=action.stops_machine)
         if action.graceful:
             self._world.shut_down(name)
         elif action.at_effect is None:
@@ -428,7 +454,9 @@ class EventExecutor:
         else:
             self._world.crash_at_effect(name, action.at_effect, action.lose)
 
-    def _end_process(self, event: Event, nodes: Sequence[str], switches: Sequence[str]) -> None:
+    def _end_process_fault(
+        self, event: Event, nodes: Sequence[str], switches: Sequence[str]
+    ) -> None:
         """Resume nodes that an event paused; boot the nodes and switches that it crashed."""
         for switch in switches:
             self._world.set_power(switch, is_on=True)
@@ -439,184 +467,207 @@ class EventExecutor:
                 case actions.Crash(at_effect=count):
                     if count is not None:
                         self._world.cancel_pending_crash(name)
-                    self._boot(event, name)
+                    self._boot_machine(event, name)
 
-    def _reboot(self, event: Event, name: str) -> Duration:
-        """Boot a machine that a patch has switched off; return the least time that this takes."""
-        self.boots.set_off(name, is_off=True)
-        self._boot(event, name)
+    def _reboot_machine(self, event: Event, name: str) -> Duration:
+        """Boot a machine after a maintenance shutdown, and return its minimum boot time."""
+        self.boots.set_powered_off(name, is_off=True)
+        self._boot_machine(event, name)
         return self.boots.delay(name)
 
-    def _boot(self, event: Event, name: str) -> None:
+    def _boot_machine(self, event: Event, name: str) -> None:
         if self._is_wiped(name):
-            self._warn(event, CANT_COME_BACK.format(name))
+            self._add_warning(event, CANNOT_RESTART_MESSAGE.format(name))
         else:
-            self._switch_on(name)
+            self._power_on_machine(name)
 
-    def _switch_on(self, name: str) -> None:
+    def _power_on_machine(self, name: str) -> None:
         if rack := self._world.topology.places.get(name):
             self._world.set_power(rack, is_on=True)
         self.boots.switch_on(name)
 
     def _start_node(self, name: str) -> None:
-        """Start a node. With an empty disk it joins by itself, with the present token: tokens may
-        have changed since the swarm was formed."""
+        """Start a node.
+
+        A node with an empty disk joins automatically. It uses the current join token, because
+        tokens may have changed since the swarm was formed.
+        """
         cluster = self._cluster
         initial_nodes = (*cluster.manager_names, *cluster.worker_names)
         if name in self._view.truth.lost_disks and cluster.formed and name in initial_nodes:
             role = "manager" if name in cluster.manager_names else "worker"
-            token = current_token(self._view, role)
+            token = get_join_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
         self._world.restart(name)
 
     def _is_wiped(self, name: str) -> bool:
-        """True if it is a manager that is down and lost its disk. A Raft member that has forgotten
-        its votes must not come back under its old id; it may join again."""
+        """Return True if the node is a manager that is down and has lost its disk.
+
+        A Raft member that has lost its votes must not restart under its old id, but may join again.
+        """
         return name in self._view.truth.lost_disks and name in self._view.members
 
     # ── machines ─────────────────────────────────────────────────────────────────────────────
 
-    def _machine_fault(self, event: Event, action: MachineFault) -> Undo:
+    def _inject_machine_fault(self, event: Event, action: MachineFault) -> UndoAction:
         nodes, remarks = self._resolve_targets(event, action.target)
         idle, share = not nodes, getattr(action, "corrupt", None)
         managers = [name for name in nodes if name in self._view.members]
         if share is not None and len(managers) < len(nodes):
             names = " and ".join(name for name in nodes if name not in managers)
-            remarks.append(f"{names} keeps no log: nothing is corrupted there")
+            remarks.append(f"{names} has no Raft log to corrupt")
             idle = not managers and action.model_fields_set == {"target", "corrupt"}
-        self._record(event, nodes, "", remarks, idle=idle)
+        self._record_firing(event, nodes, "", remarks, idle=idle)
         fault = self.machine_faults.begin(nodes, action)
         for name in managers:
-            if share is not None and not self._world.damage_disk(name, share, LOG_FOLDERS):
-                self._firing.missed = f"the log of {name} holds too little to be corrupted"
-                self._warn(event, self._firing.missed)
+            if share is not None and not self._world.damage_disk(name, share, LOG_DIRECTORIES):
+                self._firing.missed = f"the Raft log of {name} is too short to be corrupted"
+                self._add_warning(event, self._firing.missed)
         if share is None and all(name in self._view.truth.down for name in nodes):
-            self._require_start_or_stop(nodes, f"{', '.join(nodes)} stayed down during the fault")
-        return Undo(nodes, partial(self._end_fault, event, fault), self._firing)
+            self._expect_node_state_change(
+                nodes, f"{', '.join(nodes)} stayed down during the fault"
+            )
+        return UndoAction(nodes, partial(self._end_fault, event, fault), self._firing)
 
     def _end_fault(self, event: Event, fault: int) -> None:
-        """End a fault. A node that had stopped because of its disk boots again."""
+        """End a disk, clock or slowness fault, and reboot any node that the disk fault halted."""
         nodes = self.machine_faults.end(fault)
         if isinstance(event.action, actions.DiskFault):
             for name in nodes:
                 if name in self._view.truth.halted and self.machine_faults.has_healthy_disk(name):
-                    self._boot(event, name)
+                    self._boot_machine(event, name)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
 
-    def _partition(self, event: Event, action: actions.Partition) -> Undo:
-        sides = self._partition_groups(action.groups)
+    def _partition_network(self, event: Event, action: actions.Partition) -> UndoAction:
+        sides = self._resolve_partition_groups(action.groups)
         named = tuple(name for side in sides for name in side)
-        remarks = self._missing_nodes(
-            event, named, [one for group in action.groups for one in group]
+        remarks = self._describe_missing_nodes(
+            event, named, [target for group in action.groups for target in group]
         )
         world, only = self._world, action.only or LINK_KINDS
-        links = self._links_out_of(action.groups)
+        links = self._find_cut_links(action.groups)
         idle = len(sides) < 2 and not links
         if idle:
-            remarks.append("all nodes are on one side: nothing is cut")
+            remarks.append("the partition has no effect: all nodes are in the same group")
         text = _format_groups(
             [switch for switch, _ in links] if links and len(sides) < 2 else sides
         )
-        self._record(event, named, f"partition {text}", remarks, idle=idle)
+        self._record_firing(event, named, f"partition {text}", remarks, idle=idle)
         faults = [world.set_link(*ends, LinkFault(loss=MILLION), only=only) for ends in links]
         if len(sides) > 1 or not links:
             faults.append(world.partition(sides, only))
-        return self._track_faults(event, faults)
+        return self._register_link_faults(event, faults)
 
-    def _links_out_of(self, groups: Sequence[Sequence[Target]]) -> list[Links]:
+    def _find_cut_links(self, groups: Sequence[Sequence[Target]]) -> list[Links]:
         """Return the physical links that a partition cuts."""
         network = self._world.topology
-        return [links for group in groups for links in links_out_of(network, group)]
+        return [links for group in groups for links in find_outgoing_links(network, group)]
 
-    def _link(self, event: Event, action: actions.LinkFault) -> Undo:
-        links = links_between(self._world.topology, action.source, action.target)
+    def _inject_link_fault(self, event: Event, action: actions.LinkFault) -> UndoAction:
+        links = find_links_between(self._world.topology, action.source, action.target)
         if links is None:
-            sources, targets = self._nodes(action.source, "from"), self._nodes(action.target, "to")
-            remarks = self._missing_nodes(event, sources and targets, action.source + action.target)
+            sources, targets = (
+                self._resolve_nodes(action.source, "from"),
+                self._resolve_nodes(action.target, "to"),
+            )
+            remarks = self._describe_missing_nodes(
+                event, sources and targets, action.source + action.target
+            )
             links = [(sources, targets)] if sources and targets else []
             if len(sources) == 1 and sources == targets:
-                self._firing.missed = f"both ends are {sources[0]}: no link is affected"
+                self._firing.missed = f"the link fault has no effect: both ends are {sources[0]}"
         else:
             sources, targets = (
-                tuple(map(write_target, end)) for end in (action.source, action.target)
+                tuple(map(serialize_target, end)) for end in (action.source, action.target)
             )
             remarks = (
-                [] if links else [f"no link leads from {' '.join(sources)} to {' '.join(targets)}"]
+                []
+                if links
+                else [f"there is no link from {' '.join(sources)} to {' '.join(targets)}"]
             )
         text = f"link {' '.join(sources)} to {' '.join(targets)}"
-        self._record(event, sources, text, remarks, idle=not links)
+        self._record_firing(event, sources, text, remarks, idle=not links)
         inject = partial(self._world.set_link, oneway=action.oneway, only=action.only or LINK_KINDS)
-        return self._track_faults(event, [inject(*ends, link_fault(action)) for ends in links])
+        return self._register_link_faults(
+            event, [inject(*ends, convert_link_fault(action)) for ends in links]
+        )
 
-    def _partition_groups(self, groups: Sequence[Sequence[Target]]) -> list[tuple[str, ...]]:
-        """Return the groups of a partition, plus one with all nodes in none; each node is in one
-        group."""
+    def _resolve_partition_groups(
+        self, groups: Sequence[Sequence[Target]]
+    ) -> list[tuple[str, ...]]:
+        """Resolve a partition's groups to disjoint sets, and add a group of the remaining nodes."""
         sides: list[tuple[str, ...]] = []
         placed: dict[str, None] = {}
         for index, group in enumerate(groups):
-            named = self._nodes(group, f"group{index}")
+            named = self._resolve_nodes(group, f"group{index}")
             sides.append(tuple(name for name in named if name not in placed))
             placed.update(dict.fromkeys(named))
         rest = tuple(name for name in self._view.nodes if name not in placed)
         return [side for side in (*sides, rest) if side]
 
-    def _heal(self, event: Event, action: actions.Heal) -> Undo:
+    def _heal_network(self, event: Event, action: actions.Heal) -> UndoAction:
         if action.event is not None:
-            self._record(event, (), f"heal {action.event}")
+            self._record_firing(event, (), f"heal {action.event}")
             self._heal_faults(
                 [id for id, cause in self._faults.items() if cause.id == action.event]
             )
         elif action.groups is not None:
-            sides = self._partition_groups(action.groups)
-            self._record(event, (), f"heal {_format_groups(sides)}")
-            for ends in (sides, *self._links_out_of(action.groups)):
+            sides = self._resolve_partition_groups(action.groups)
+            self._record_firing(event, (), f"heal {_format_groups(sides)}")
+            for ends in (sides, *self._find_cut_links(action.groups)):
                 self._world.heal_groups(ends)
         elif action.target is not None:
-            switches = named_switches(self._world.topology, action.target)
-            nodes = self._nodes(action.target, "target") + switches
-            remarks = self._missing_nodes(event, nodes, action.target)
-            self._record(event, nodes, "", remarks, idle=not nodes)
+            switches = find_named_switches(self._world.topology, action.target)
+            nodes = self._resolve_nodes(action.target, "target") + switches
+            remarks = self._describe_missing_nodes(event, nodes, action.target)
+            self._record_firing(event, nodes, "", remarks, idle=not nodes)
             if set(nodes) >= set(self._view.nodes):
                 self._faults.clear()
                 self._world.heal()
             elif nodes:
                 self._world.heal_nodes(nodes)
-        return Undo()
+        return UndoAction()
 
-    def _track_faults(self, event: Event, faults: Sequence[int]) -> Undo:
+    def _register_link_faults(self, event: Event, faults: Sequence[int]) -> UndoAction:
         self._faults.update(dict.fromkeys(faults, event))
-        return Undo(end=partial(self._heal_faults, faults))
+        return UndoAction(end=partial(self._heal_faults, faults))
 
     def _heal_faults(self, faults: Sequence[int]) -> None:
         for fault in faults:
             if self._faults.pop(fault, None) is not None:
                 self._world.heal(fault)
 
-    def active_faults(self) -> list[str]:
+    def describe_active_faults(self) -> list[str]:
         """Describe the faults that are still active."""
         truth = self._view.truth
         states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
-        states |= dict.fromkeys(truth.failed, "refusing its damaged disk")
+        states |= dict.fromkeys(truth.failed, "down because of its damaged disk")
         active = [f"{name} is still {state} at the end" for name, state in states.items()]
-        active += [f"{name} is still off at the end" for name in self._world.switched_off]
-        return list(dict.fromkeys([*active, *self.faults_in_force()]))
+        active += [f"{name} is still powered off at the end" for name in self._world.switched_off]
+        return list(dict.fromkeys([*active, *self.describe_faults_except_crashes()]))
 
-    def faults_in_force(self) -> list[str]:
+    def describe_faults_except_crashes(self) -> list[str]:
         """Describe the active faults other than machines that are down."""
         active = [f"{name} is still paused at the end" for name in self._view.truth.paused]
-        active += ["the registry is still down at the end"] * self._images.is_registry_down
+        if self._images.is_registry_down:
+            active.append("the registry is still down at the end")
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
-            active.append(f"network faults of {whose} are still in force at the end")
-        return [*active, *self.machine_faults.active_faults()]
+            active.append(f"network faults of {whose} are still active at the end")
+        return [*active, *self.machine_faults.describe_active_faults()]
 
     # ── images and containers ────────────────────────────────────────────────────────────────
 
-    def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
-        self._record(event, (), f"image {' '.join(action.images)}", self._spared_containers(action))
+    def _change_images(self, event: Event, action: actions.ChangeImages) -> UndoAction:
+        self._record_firing(
+            event,
+            (),
+            f"image {' '.join(action.images)}",
+            self._describe_unaffected_containers(action),
+        )
         self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
-        return Undo(end=self._images.change(action))
+        return UndoAction(end=self._images.change(action))
 
     def _describe_unused_image(self, names: Sequence[str]) -> str:
         """Describe the first image that neither the scenario nor the run so far has used."""
@@ -624,38 +675,44 @@ class EventExecutor:
         # `docker pull` and `docker tag` use an image without a service.
         commands = [event.docker.command.split() for event in self._scenario.events if event.docker]
         words = [word for line in commands if {"pull", "tag"} & {*line} for word in line]
-        used = {plain_name(image) for image in (*images, *words)}
+        used = {shorten_image_name(image) for image in (*images, *words)}
         for name in names:
-            if plain_name(name) not in used:
+            if shorten_image_name(name) not in used:
                 return f"no service uses the image '{name}'"
         return ""
 
-    def _push(self, event: Event, action: actions.Push) -> Undo:
+    def _push_images(self, event: Event, action: actions.Push) -> UndoAction:
         if self._images.is_registry_down:
             text = f"push {', '.join(action.images)}"
-            self._record(event, (), text, ["the registry is down: nothing is pushed"], idle=True)
+            self._record_firing(
+                event, (), text, ["nothing was pushed because the registry is down"], idle=True
+            )
         else:
-            self._record(event, (), self._images.push(action))
+            self._record_firing(event, (), self._images.push(action))
             self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
-        return Undo()
+        return UndoAction()
 
-    def _registry_fault(self, event: Event, action: actions.RegistryFault) -> Undo:
+    def _inject_registry_fault(self, event: Event, action: actions.RegistryFault) -> UndoAction:
         is_idle = not action.down and not self._images.is_registry_down
         end = self._images.set_registry(action)
-        remarks = ["the registry is up already"] if is_idle else []
-        self._record(event, (), f"the registry is {'down' if action.down else 'up'}", remarks)
-        return Undo(end=end)
+        remarks = ["the registry is already up"] if is_idle else []
+        self._record_firing(
+            event, (), f"the registry is {'down' if action.down else 'up'}", remarks
+        )
+        return UndoAction(end=end)
 
-    def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
-        """Return a remark if `healthy: never` is set for an image that containers run already."""
+    def _describe_unaffected_containers(self, action: actions.ChangeImages) -> list[str]:
+        """Return a warning if `healthy: never` won't affect an image's running containers."""
         broken = {
-            plain_name(name) for name, change in action.images.items() if change.healthy == "never"
+            shorten_image_name(name)
+            for name, change in action.images.items()
+            if change.healthy == "never"
         }
         for container in self._view.truth.containers.values():
-            if plain_name(container.image) in broken:
+            if shorten_image_name(container.image) in broken:
                 target = f"{container.service}.{container.slot or container.node}"
                 return [
-                    "'healthy: never' reaches only containers that start later; for one that runs, "
+                    "'healthy: never' affects only new containers; for a running container, "
                     f"use container: {{target: {target}, unhealthy: true}}"
                 ]
         return []
@@ -672,7 +729,7 @@ class EventExecutor:
                 return node, task
         return None
 
-    def _container_fault(self, event: Event, action: actions.ContainerFault) -> Undo:
+    def _inject_container_fault(self, event: Event, action: actions.ContainerFault) -> UndoAction:
         wanted = action.target
         place = wanted.slot if wanted.node is None else wanted.node
         verb = "turns unhealthy" if action.unhealthy else "exits"
@@ -681,15 +738,15 @@ class EventExecutor:
             text += f" with {action.exit_code}"
         if found := self.find_container(action):
             node, task = found
-            self._record(event, (node,), text)
+            self._record_firing(event, (node,), text)
             if action.unhealthy:
                 self._world.make_unhealthy(node, task)
             else:
                 self._world.exit_container(node, task, action.exit_code)
-            return Undo()
-        remark = f"no container {wanted.service}.{place} runs now: nothing {verb}"
-        self._record(event, (), text, [remark], idle=True)
-        return Undo()
+            return UndoAction()
+        remark = f"the container {wanted.service}.{place} is not running: the event has no effect"
+        self._record_firing(event, (), text, [remark], idle=True)
+        return UndoAction()
 
 
 def _format_groups(sides: Sequence[Sequence[str]]) -> str:

@@ -1,4 +1,4 @@
-"""Runs functions in processes of this machine, or on the workers of a Dask cluster.
+"""Runs jobs in parallel, in local worker processes or on a Dask cluster.
 
     local   a pool of processes, forked from one that has imported simswarm and run nothing
     dask    `--scheduler ADDRESS`: all workers of that scheduler
@@ -8,11 +8,11 @@ plain values and names of functions, not code. So all workers need the same sims
 another version is refused, even if it joins later.
 
 Invariants:
-    I1. No run is done by a worker with another version or engine number.
+    I1. No run is done by a worker with another version or model version.
     I2. A worker process does one job at a time, however many threads it has: planted bugs and
         generators of faults exist once per process.
 
-Not here: the jobs (`job.py`, `hunt/search.py`).
+The jobs are defined in `analysis/sweep/job.py` and `hunt/search.py`.
 """
 
 from __future__ import annotations
@@ -35,34 +35,34 @@ from simswarm import __version__
 from simswarm.extras import needed_by
 from simswarm.interpreter import safe_multiprocessing
 from simswarm.runner.dask_jobs import DaskExecutor, WorkersLost
-from simswarm.runner.results.result import ENGINE
+from simswarm.runner.results.result import MODEL_VERSION
 from simswarm.swarm.base.errors import FailedPrecondition
 
 T = TypeVar("T")
 KINDS = ("local", "dask")
 CONNECT_SECONDS = 10
-"""Seconds that a scheduler has to answer."""
+"""The timeout for connecting to a Dask scheduler."""
 
 
-def identity() -> str:
-    """Name this process's simswarm. A worker must have the same one."""
-    return f"simswarm {__version__}, engine {ENGINE}"
+def describe_version() -> str:
+    """Return the simswarm version and model version of this process. Workers must match them."""
+    return f"simswarm {__version__}, model version {MODEL_VERSION}"
 
 
 class Workers(Executor):
-    """An executor that accepts only workers with the same simswarm."""
+    """An executor that runs jobs only on workers with the same version of simswarm."""
 
     remote = False
-    """True if the workers may have other files than this machine."""
+    """True if the workers may not share this machine's file system."""
 
     def __init__(self, inner: Executor, count: int) -> None:
-        """`count`: the number of jobs that run at the same time."""
+        """Wrap an executor that runs `count` jobs concurrently."""
         self.count = count
         self._inner = inner
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Call a function of simswarm in a worker."""
-        return self._inner.submit(_run_in_worker, identity(), function, args, kwargs)
+        """Schedule a simswarm function on a worker, and return its future."""
+        return self._inner.submit(_run_in_worker, describe_version(), function, args, kwargs)
 
     def __exit__(
         self,
@@ -90,8 +90,8 @@ class Workers(Executor):
                 thread.join()
 
 
-class _SafePool(ProcessPoolExecutor):
-    """A pool of new interpreters that don't import from the current directory."""
+class _SafePathProcessPool(ProcessPoolExecutor):
+    """A process pool whose workers don't import modules from the current directory."""
 
     def __init__(self, count: int, context: BaseContext) -> None:
         with safe_multiprocessing():  # The pool's queues start the resource tracker.
@@ -102,7 +102,7 @@ class _SafePool(ProcessPoolExecutor):
             return super().submit(function, *args, **kwargs)
 
 
-class _WorkersWithoutMain(Workers):
+class _WorkersWithoutMainModule(Workers):
     """Local workers that don't import the main module, which would run a user's script again."""
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
@@ -114,13 +114,13 @@ class _WorkersWithoutMain(Workers):
             sys.modules["__main__"] = main
 
 
-class _Cluster(Workers):
+class _DaskWorkers(Workers):
     """The workers of a Dask scheduler."""
 
     remote = True
 
 
-def result_of(future: Future[T], *, resumable: bool = False) -> T:
+def get_job_result(future: Future[T], *, resumable: bool = False) -> T:
     """Return the result of a job.
 
     Args:
@@ -130,7 +130,7 @@ def result_of(future: Future[T], *, resumable: bool = False) -> T:
     Raises:
         WorkersLost: its worker or the scheduler is gone.
     """
-    hint = "; finished runs are kept, and the same command continues" if resumable else ""
+    hint = "; finished runs are kept, so rerun the command to resume" if resumable else ""
     try:
         return future.result()
     except WorkersLost as error:
@@ -140,12 +140,12 @@ def result_of(future: Future[T], *, resumable: bool = False) -> T:
         if not gone and type(error).__name__ not in _WORKER_LOST:
             raise
         why = f"{type(error).__name__}: {error}".removesuffix(": ")
-        raise WorkersLost(f"a worker is gone ({why}){hint}") from error
+        raise WorkersLost(f"a worker was lost ({why}){hint}") from error
 
 
 _WORKER_LOST = ("KilledWorker", "CommClosedError", "FutureCancelledError")
 """Dask's errors for a lost worker, by name, because Dask is imported only when needed."""
-_one_at_a_time = threading.Lock()
+_job_lock = threading.Lock()
 
 
 def _run_in_worker(
@@ -154,11 +154,13 @@ def _run_in_worker(
     """Run a job in a worker.
 
     Raises:
-        FailedPrecondition: the worker has another simswarm.
+        FailedPrecondition: The worker has a different version of simswarm.
     """
-    if identity() != expected:
-        raise FailedPrecondition(f"a worker has {identity()}; here is {expected}: update it")
-    with _one_at_a_time:
+    if describe_version() != expected:
+        raise FailedPrecondition(
+            f"a worker has {describe_version()}, expected {expected}: update it"
+        )
+    with _job_lock:
         return function(*args, **kwargs)
 
 
@@ -176,35 +178,36 @@ def open_workers(
         kind: `local` or `dask`.
         scheduler: the address of a Dask scheduler.
         count: the number of local processes; default: one per core.
-        fork: see `process_pool`.
+        fork: see `create_process_pool`.
         notify: called with a message when a cluster has lost its last worker.
 
     Raises:
         FailedPrecondition: no workers are available; the message says what to do.
     """
     if kind not in KINDS:
-        raise FailedPrecondition(f"there is no executor '{kind}': {' or '.join(KINDS)}")
+        raise FailedPrecondition(f"unknown executor '{kind}'; expected {' or '.join(KINDS)}")
     if kind == "local":
         if scheduler is not None:
-            raise FailedPrecondition("--scheduler goes with --executor dask")
-        return process_pool(count, fork=fork)
+            raise FailedPrecondition("--scheduler requires --executor dask")
+        return create_process_pool(count, fork=fork)
     if scheduler is None:
         raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://127.0.0.1:8786")
-    return dask_cluster(scheduler, notify)
+    return connect_to_dask(scheduler, notify)
 
 
 # ── this machine ─────────────────────────────────────────────────────────────────────────────
 
 
-def process_pool(
+def create_process_pool(
     count: int | None = None, *, fork: bool = False, imports_main: bool = True
 ) -> Workers:
-    """Return a pool of new processes; None: one per core.
+    """Return a pool of local worker processes.
 
-    `fork`: this process has changed nothing that affects a run, so workers may be copies of it.
-    That saves importing simswarm a second time (about 1 CPU s).
-
-    `imports_main`: False lets a script without `if __name__ == "__main__"` use the pool.
+    Args:
+        count: The number of processes, or None for one per core.
+        fork: Allow forking this process, which saves importing simswarm again (about 1 CPU second).
+            The process must not have changed any state that affects a run.
+        imports_main: Pass False to support scripts without `if __name__ == "__main__"`.
     """
     cores = os.cpu_count() or 1
     count, limit = count or cores, max(64, 4 * cores)  # Each process takes about 100 MB.
@@ -215,24 +218,26 @@ def process_pool(
         )
     if fork and sys.platform == "linux" and threading.active_count() == 1:
         pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
-        pool.submit(identity)  # forks all workers now, before a progress bar starts its thread
+        pool.submit(
+            describe_version
+        )  # forks all workers now, before a progress bar starts its thread
         return Workers(pool, count)
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.analysis.sweep.job"])
-    pool = _SafePool(count, context)
-    return Workers(pool, count) if imports_main else _WorkersWithoutMain(pool, count)
+    pool = _SafePathProcessPool(count, context)
+    return Workers(pool, count) if imports_main else _WorkersWithoutMainModule(pool, count)
 
 
 def _init_worker() -> None:
-    """Initialise a worker of this machine."""
+    """Initialise a local worker process."""
     # Ctrl-C reaches every process of a terminal; only the first one handles it
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    threading.Thread(target=_end_with_parent, daemon=True).start()
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
 
 
-def _end_with_parent() -> None:
+def _exit_with_parent() -> None:
     """End this worker when its parent process was killed."""
     parent = multiprocessing.parent_process()
     if parent is not None:
@@ -243,14 +248,16 @@ def _end_with_parent() -> None:
 # ── a cluster ────────────────────────────────────────────────────────────────────────────────
 
 _LOOPBACK = "--host 127.0.0.1 --dashboard-address 127.0.0.1:0"
-"""By default Dask listens on all addresses, and it runs the code of whoever connects."""
+"""Options that bind Dask to localhost. By default it listens on all interfaces, and executes code
+from any client that connects.
+"""
 
 
-def dask_cluster(scheduler: str, notify: Callable[[str], None] = warnings.warn) -> Workers:
+def connect_to_dask(scheduler: str, notify: Callable[[str], None] = warnings.warn) -> Workers:
     """Connect to a Dask scheduler and return its workers.
 
     Raises:
-        FailedPrecondition: Dask is not installed, the scheduler doesn't answer, or there are no
+        FailedPrecondition: Dask is not installed, the scheduler doesn't respond, or there are no
             workers with the same simswarm.
     """
     with needed_by("--executor dask"):
@@ -268,24 +275,26 @@ def dask_cluster(scheduler: str, notify: Callable[[str], None] = warnings.warn) 
     except BaseException:
         client.close()
         raise
-    return _Cluster(DaskExecutor(client, notify), count)
+    return _DaskWorkers(DaskExecutor(client, notify), count)
 
 
 def _check_workers(client: Any, scheduler: str) -> int:
-    """Return the number of workers, and check that all have this simswarm."""
-    known = client.scheduler_info(n_workers=-1)["workers"]
-    if not known:
+    """Check that all workers have this version of simswarm, and return their number."""
+    workers = client.scheduler_info(n_workers=-1)["workers"]
+    if not workers:
         options = "" if scheduler.startswith("tls://") else f" {_LOOPBACK}"
         hint = f"start some with `dask worker {scheduler} --nthreads 1{options}`"
         raise FailedPrecondition(f"the Dask scheduler at {scheduler} has no workers: {hint}")
     try:
-        found: dict[str, str] = client.run(identity)
+        versions: dict[str, str] = client.run(describe_version)
     except Exception as error:
         why = f"{type(error).__name__}: {error}"
-        message = f"a Dask worker can't load simswarm {__version__} ({why}): install it there"
+        message = (
+            f"a Dask worker can't load simswarm {__version__} ({why}); install it on the worker"
+        )
         raise FailedPrecondition(message) from None
-    for address, theirs in found.items():
-        if theirs != identity():
-            message = f"the Dask worker {address} has {theirs}"
-            raise FailedPrecondition(f"{message}; here is {identity()}: update it")
-    return len(found)
+    for address, version in versions.items():
+        if version != describe_version():
+            message = f"the Dask worker {address} has {version}"
+            raise FailedPrecondition(f"{message}, expected {describe_version()}: update it")
+    return len(versions)

@@ -22,7 +22,7 @@ from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
 
 AFTERMATH: Duration = 30 * SECOND
-"""The time after a request in which gossip usually corrects a table that misled it."""
+"""The time after a request within which gossip usually repairs a stale routing table."""
 
 
 @dataclass(frozen=True)
@@ -41,33 +41,35 @@ class Explanation:
     since: Instant
     """The time at which the task reached its state."""
     decided: Instant
-    """The time at which it was placed; for a task that waits, `at`."""
+    """The time at which the task was assigned; for an unassigned task, `at`."""
     decision: Decision | None
     """None if there is no leader, or the task isn't pending yet."""
 
 
 def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
-    """Explain a task.
+    """Replay a scenario to the given time, and explain a task's state and placement.
 
     Args:
         scenario: The run's own scenario, with its seed.
         name: `SERVICE.SLOT`, `SERVICE.NODE` for global services, or the beginning of an id.
-        at: When, after the swarm was up.
+        at: The time to explain, in nanoseconds since time 0.
 
     Raises:
-        ScenarioError: there is no such task then.
+        ScenarioError: The task doesn't exist at that time.
     """
-    runner = ScenarioRunner.replayed(scenario, at)
-    changes = _state_changes(runner.world.trace, name, at)
+    runner = ScenarioRunner.replay_until(scenario, at)
+    changes = _find_state_changes(runner.world.trace, name, at)
     last = changes[-1]
-    placed = next((one for one in changes if one.get("to") == "assigned"), None)
+    placed = next((change for change in changes if change.get("to") == "assigned"), None)
     decided = at if placed is None else placed.t - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
-        at_decision = runner if placed is None else ScenarioRunner.replayed(scenario, decided)
-        decision = _decide(at_decision, str(last.get("task")))
-    entered = next(one for one in changes if one.get("to") == last.get("to"))
-    records = [one for one in runner.world.trace if one.get("task", None) == last.get("task")]
+        at_decision = runner if placed is None else ScenarioRunner.replay_until(scenario, decided)
+        decision = _compute_scheduling_decision(at_decision, str(last.get("task")))
+    entered = next(change for change in changes if change.get("to") == last.get("to"))
+    records = [
+        record for record in runner.world.trace if record.get("task", None) == last.get("task")
+    ]
     records = [record for record in records if record.t <= at]
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
@@ -88,8 +90,10 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
 
 
 def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
-    """Repeat a run until a request has ended and the tables have changed; return the trace with
-    records of the request and its calls."""
+    """Rerun a scenario with tracing enabled for one request and its downstream calls.
+
+    The run continues until the request has ended and the tables have changed.
+    """
     runner = ScenarioRunner(scenario, digest=False)
     traffic = runner.simulation.traffic
     traffic.traced = number
@@ -100,29 +104,32 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[st
     return [json.loads(record.line()) for record in runner.world.trace]
 
 
-def _state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
+def _find_state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
     """Return all state changes so far of the newest task with this name."""
-    changes = [one for one in trace if one.kind == "task.state" and one.t <= at]
-    matching = [change for change in changes if _is_named(change, name)]
+    changes = [record for record in trace if record.kind == "task.state" and record.t <= at]
+    matching = [change for change in changes if _has_task_name(change, name)]
     if not matching:
-        known = dict.fromkeys(_name(change) for change in changes)
+        known = dict.fromkeys(_format_task_name(change) for change in changes)
         raise ScenarioError(
-            f"there is no task '{name}' at {at / 1e9:g} s: {', '.join(known) or 'none'}"
+            f"there is no task '{name}' at {at / 1e9:g} s; "
+            f"known tasks: {', '.join(known) or 'none'}"
         )
-    newest = next(one for one in reversed(matching) if one.get("from") is None).get("task")
-    return [one for one in matching if one.get("task") == newest]
+    newest = next(record for record in reversed(matching) if record.get("from") is None).get("task")
+    return [record for record in matching if record.get("task") == newest]
 
 
-def _name(record: TraceRecord) -> str:
+def _format_task_name(record: TraceRecord) -> str:
     return f"{record.get('service')}.{record.get('slot') or record.get('assigned')}"
 
 
-def _is_named(record: TraceRecord, name: str) -> bool:
-    return name == _name(record) or (len(name) > 5 and str(record.get("task")).startswith(name))
+def _has_task_name(record: TraceRecord, name: str) -> bool:
+    return name == _format_task_name(record) or (
+        len(name) > 5 and str(record.get("task")).startswith(name)
+    )
 
 
-def _decide(runner: ScenarioRunner, id: str) -> Decision | None:
-    """Return the leader's scheduling decision at this time; None without a leader."""
+def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
+    """Return the leader's scheduling decision for a pending task, or None if there is none."""
     nodes = [host.node for host in runner.world.hosts.values()]
     managers = [node.manager for node in nodes if isinstance(node, Node) and node.manager]
     leader = next((manager for manager in managers if manager.is_leader), None)

@@ -13,10 +13,10 @@ from typing import Any
 
 from simswarm.files.yamltext import Document
 from simswarm.runner.faults import expand
-from simswarm.runner.runner import require_swarm
-from simswarm.scenario.loading.load import load_changed
-from simswarm.scenario.loading.variables import used_variables, without_variables
-from simswarm.scenario.loading.write import lock
+from simswarm.runner.runner import require_supported_scenario
+from simswarm.scenario.loading.load import load_locked_with_overrides
+from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
 from simswarm.scenario.text.settings import FlagValue
@@ -26,10 +26,10 @@ from simswarm.swarm.base.time import Duration, format_duration
 FORK_ID = "fork"
 
 
-def forked(
+def fork_scenario(
     scenario: Scenario, at: Duration, events: list[str], seed: int | None = None
 ) -> Scenario:
-    """Add events at this time to a scenario, each written as in a file: `crash: m1`.
+    """Return the scenario with extra events at time `at`, given as YAML such as `crash: m1`.
 
     If the scenario has random faults (`nemesis`), they are generated first, from `seed` or by
     default from the scenario's own, so that the new events don't change them.
@@ -37,7 +37,7 @@ def forked(
     Raises:
         ScenarioError: an event is invalid.
     """
-    require_swarm(scenario, scenario.x_mutant)
+    require_supported_scenario(scenario, scenario.x_mutant)
     if not events:
         return scenario
     scenario = expand(scenario, scenario.seed if seed is None else seed)
@@ -46,8 +46,8 @@ def forked(
     for text in events:
         event = Document(text, "--with").data
         if not isinstance(event, dict):
-            raise ScenarioError(f"--with '{text}': an event is ACTION: VALUE, such as 'crash: m1'")
-        if not _follows(event, added):
+            raise ScenarioError(f"--with '{text}': expected ACTION: VALUE, such as 'crash: m1'")
+        if not _is_triggered_by_added_event(event, added):
             event["at"] = format_duration(at)
         if "id" not in event and FORK_ID not in taken:
             event["id"] = FORK_ID
@@ -56,7 +56,9 @@ def forked(
     # placeholders for the new events, so that errors in them quote the `--with` option
     empty = tuple(Event.model_validate({"at": format_duration(at), "note": FORK_ID}) for _ in added)
     extended = {"events": (*scenario.events, *empty), "env": scenario.all_variables}
-    changed = load_changed(lock(scenario.model_copy(update=extended)), added, Path())
+    changed = load_locked_with_overrides(
+        format_locked_scenario(scenario.model_copy(update=extended)), added, Path()
+    )
     warnings = {**scenario.origin.file_warnings, **changed.origin.file_warnings}
     changed._origin = replace(
         scenario.origin,
@@ -69,21 +71,21 @@ def forked(
         copied._origin = known._origin
     for expectation, expected in zip(changed.expect, scenario.expect, strict=True):
         expectation._origin = expected._origin
-    unused = scenario.origin.unused_variables.keys() - used_variables((), changed.events)
-    recorded = {"x_digest": scenario.x_digest, "x_engine": scenario.x_engine}
-    return without_variables(changed, unused).model_copy(update=recorded)
+    unused = scenario.origin.unused_variables.keys() - find_used_variables((), changed.events)
+    recorded = {"x_digest": scenario.x_digest, "x_model_version": scenario.x_model_version}
+    return exclude_unused_variables(changed, unused).model_copy(update=recorded)
 
 
-def _follows(event: dict[str, Any], added: Mapping[str, FlagValue]) -> bool:
-    """True if an event comes after another one of the fork.
+def _is_triggered_by_added_event(event: dict[str, Any], added: Mapping[str, FlagValue]) -> bool:
+    """Return True if an event's `after` trigger refers to one of the newly added events.
 
     Raises:
-        ScenarioError: it has another trigger.
+        ScenarioError: The event has any other trigger.
     """
     new = [given.value.get("id") for given in added.values()]
     if str(event.get("after", "")).split("+")[0].strip() in new:
         return True
     for trigger in TRIGGERS:
         if trigger in event:
-            raise ScenarioError(f"--with: '{trigger}' has no place here, --fork-at is the moment")
+            raise ScenarioError(f"--with: '{trigger}' is not allowed; --fork-at sets the time")
     return False

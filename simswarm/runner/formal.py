@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from simswarm.check.raft.formal.recording import FormalTrace
 from simswarm.check.raft.formal.tla import Event
-from simswarm.check.raft.formal.watching import FormalTrace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import Unsupported
@@ -16,7 +16,7 @@ LIMIT: Duration = 1 * SECOND
 """The latest time after t = 0 at which a trace may begin."""
 
 
-class Traced(Value, frozen=True):
+class RaftRecording(Value, frozen=True):
     """The Raft members and events of a run."""
 
     digest: str
@@ -24,11 +24,11 @@ class Traced(Value, frozen=True):
     events: Sequence[Event]
 
 
-def traced(scenario: Scenario, until: Duration | None = None) -> Traced:
+def record_raft_events(scenario: Scenario, until: Duration | None = None) -> RaftRecording:
     """Run a scenario and return its Raft events.
 
     Raises:
-        Unsupported: the run uses a feature that the specification lacks.
+        Unsupported: The run uses a feature that the specification doesn't model.
     """
     runner = ScenarioRunner(scenario, until=until)
     world = runner.world
@@ -37,7 +37,7 @@ def traced(scenario: Scenario, until: Duration | None = None) -> Traced:
     runner.form()
     while not trace.begin():
         if world.t > LIMIT:
-            raise Unsupported("Raft's members are never at rest: there is no state to begin with")
+            raise Unsupported("Raft never became quiescent, so the trace has no initial state")
         world.run(world.now + MILLISECOND)
     runner.play()
-    return Traced(world.digest, trace.members, trace.events(world.origin))
+    return RaftRecording(world.digest, trace.members, trace.events(world.origin))

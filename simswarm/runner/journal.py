@@ -2,7 +2,7 @@
 
 An interrupted sweep continues after the last line. A torn last line (after a crash while writing)
 is removed, and its run repeated. A journal belongs to one set of parameters (scenario text,
-grid, engine number, …) and is refused for another one.
+grid, model version, …) and is refused for another one.
 """
 
 from __future__ import annotations
@@ -18,76 +18,80 @@ from typing import Any
 
 from simswarm import __version__
 from simswarm.files.userfiles import (
-    ByProduct,
-    appending,
+    OptionalOutput,
     make_folder,
+    open_for_append,
     read_file,
-    refuse_inputs,
+    refuse_overwriting_inputs,
     remove_file,
     write_file,
 )
-from simswarm.swarm.base.edition import ENGINE
 from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 Row = dict[str, Any]
 
 
-def run_parameters(**own: Any) -> Row:
-    """Return a journal's identity: its runs' parameters, `ENGINE`, and simswarm's version."""
-    parameters: Row = json.loads(json.dumps({**own, "engine": ENGINE, "version": __version__}))
+def build_run_parameters(**own: Any) -> Row:
+    """Return the parameters that identify a journal, including the model and package versions."""
+    parameters: Row = json.loads(
+        json.dumps({**own, "model_version": MODEL_VERSION, "version": __version__})
+    )
     return parameters
 
 
-def short_id(parameters: Row) -> str:
-    """Return six hex digits that distinguish a sweep or hunt from others."""
+def compute_short_id(parameters: Row) -> str:
+    """Return a six-digit hexadecimal hash of the parameters of a sweep or hunt."""
     return sha256(json.dumps(parameters).encode()).hexdigest()[:6]
 
 
 @contextmanager
-def locked_folder(folder: Path) -> Iterator[Path]:
-    """Lock a folder against other processes that write a journal; create it if needed.
+def lock_directory(folder: Path) -> Iterator[Path]:
+    """Lock a directory against other processes that write a journal; create it if needed.
 
     Raises:
         FailedPrecondition: another process uses it.
     """
-    refuse_inputs(folder)
+    refuse_overwriting_inputs(folder)
     make_folder(folder)
-    with appending(folder / "journal.lock") as file:
+    with open_for_append(folder / "journal.lock") as file:
         try:
-            _lock(file.fileno())
+            _lock_file(file.fileno())
         except (BlockingIOError, PermissionError):
             raise FailedPrecondition(
                 f"another simswarm is using {folder}: "
-                "wait for it, or choose another folder with --out"
+                "wait for it, or choose another directory with --out"
             ) from None
         yield folder
 
 
 @contextmanager
-def default_journal_folder(
+def lock_default_directory(
     folder: Path, out: Path, *, fresh: bool = False
 ) -> Iterator[Path | None]:
-    """Lock and yield a folder that simswarm chose; warn and yield None if it can't be written.
+    """Lock and yield the default output directory; if it isn't writable, warn and yield None.
 
     Args:
-        folder: The journal's folder.
-        out: As for `Journal.require_started_here`.
+        folder: The journal's directory.
+        out: As for `Journal.verify_origin`.
         fresh: Delete an existing journal.
 
     Raises:
-        FailedPrecondition: another process uses the folder, or its journal isn't trusted.
+        FailedPrecondition: another process uses the directory, or its journal isn't trusted.
     """
     with ExitStack() as cleanup:
-        with ByProduct("the journal and other files; --out DIR names another directory") as files:
-            cleanup.enter_context(locked_folder(folder))
+        with OptionalOutput(
+            "the journal and other files; pass --out DIR to use another directory"
+        ) as files:
+            cleanup.enter_context(lock_directory(folder))
             journal = Journal(folder)
             if fresh:
                 journal.delete()
-            journal.require_started_here(out)
+            journal.verify_origin(out)
         yield folder if files.is_saved else None
 
 
-def _lock(descriptor: int) -> None:
+def _lock_file(descriptor: int) -> None:
     """Lock a file until it is closed.
 
     Raises:
@@ -104,17 +108,17 @@ def _lock(descriptor: int) -> None:
 
 
 class Journal:
-    """The file `journal.ndjson` in a folder."""
+    """An append-only log of finished runs (`journal.ndjson`), used to resume a sweep or hunt."""
 
     def __init__(self, folder: Path) -> None:
         self.path = folder / "journal.ndjson"
         self._is_writable = True
 
     def open(self, parameters: Row) -> list[Row]:
-        """Start the journal, or return the rows of an existing one.
+        """Create the journal, or return its rows if it already exists.
 
         Args:
-            parameters: identify its runs (`run_parameters`).
+            parameters: identify its runs (`build_run_parameters`).
 
         Raises:
             FailedPrecondition: it is damaged, or was started with other parameters.
@@ -122,46 +126,52 @@ class Journal:
         make_folder(self.path.parent)
         if not os.path.lexists(self.path):
             # All or nothing: a torn first line would look like the journal of another scenario.
-            with ByProduct("the journal") as header:
+            with OptionalOutput("the journal") as header:
                 write_file(self.path, json.dumps(parameters) + "\n")
             self._is_writable = header.is_saved
             return []
         try:
-            lines = self._whole_lines()
+            lines = self._read_complete_lines()
         except ValueError as error:
             raise FailedPrecondition(f"{self.path} is damaged ({error})") from None
         if not lines or lines[0] != parameters:
             raise FailedPrecondition(
-                f"{self.path.parent} holds runs of another scenario, grid or version: "
-                "choose another folder with --out"
+                f"{self.path.parent} contains runs of another scenario, grid or version: "
+                "choose another directory with --out"
             )
         return lines[1:]
 
-    def require_started_here(self, out: Path) -> None:
-        """Tie a new journal to its folder, or check that an existing one was started there.
+    def verify_origin(self, out: Path) -> None:
+        """Check that an existing journal was created in this directory, not copied into it.
 
-        A folder that simswarm chose may have come with somebody else's project. `journal.origin`
-        has a digest of the folder's inode number, which a rename keeps and a copy doesn't.
+        For a new journal, record the directory.
+
+        A default directory may have been shipped with an untrusted project. `journal.origin` stores
+        a digest of the directory's inode number, which survives a rename but not a copy.
 
         Args:
             out: The value of `--out` that names this journal, for the hint.
 
         Raises:
-            FailedPrecondition: the journal was started in another folder.
+            FailedPrecondition: The journal was started in another directory.
         """
         origin = self.path.with_suffix(".origin")
         if not os.path.lexists(self.path):
             # random digits, because inode numbers are used again
-            write_file(origin, self._origin(os.urandom(16).hex().encode()), durable=True)
+            write_file(
+                origin,
+                self._compute_directory_fingerprint(os.urandom(16).hex().encode()),
+                durable=True,
+            )
             return
         found = read_file(origin, 1000) if origin.exists() else b""
-        if found != self._origin(found.partition(b" ")[0]):
+        if found != self._compute_directory_fingerprint(found.partition(b" ")[0]):
             raise FailedPrecondition(
                 f"{self.path} was copied, cloned or started with --out, so its results aren't "
                 f"trusted: delete it, or pass --out {out} to trust it"
             )
 
-    def _origin(self, nonce: bytes) -> bytes:
+    def _compute_directory_fingerprint(self, nonce: bytes) -> bytes:
         folder = self.path.parent.stat()
         digest = sha256(b"%d %d %b" % (folder.st_uid, folder.st_ino, nonce)).hexdigest()
         return b"%b %b\n" % (nonce, digest.encode())
@@ -171,19 +181,25 @@ class Journal:
         remove_file(self.path)
 
     def add(self, rows: list[Row]) -> None:
-        """Append finished runs. After a failed write, add no more: the last line may be torn."""
+        """Append the rows of finished runs to the journal.
+
+        After a failed write nothing more is appended, because the last line may be incomplete.
+        """
         if self._is_writable:
-            with ByProduct("the rest of the journal") as lines, appending(self.path) as file:
+            with (
+                OptionalOutput("the rest of the journal") as lines,
+                open_for_append(self.path) as file,
+            ):
                 file.write("".join(json.dumps(row) + "\n" for row in rows).encode())
             self._is_writable = lines.is_saved
 
-    def _whole_lines(self) -> list[Row]:
-        with appending(self.path) as file:
+    def _read_complete_lines(self) -> list[Row]:
+        with open_for_append(self.path) as file:
             file.seek(0)
             whole, newline, torn = file.read().rpartition(b"\n")
             if torn:
                 file.truncate(len(whole + newline))
         lines = [json.loads(line) for line in whole.decode().splitlines()]
         if not all(isinstance(line, dict) for line in lines):
-            raise ValueError("a line is no object")
+            raise ValueError("a line is not a JSON object")
         return lines

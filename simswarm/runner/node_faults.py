@@ -1,15 +1,15 @@
-"""Apply, combine and end the faults of nodes' disks, clocks and speeds.
+"""Injects, combines and removes node faults: disk failures, clock errors and slowdowns.
 
     disk       faults of one node add up: delays are summed, errors are independent
     clock      skews and jumps are added; for drift and late timers the newest fault applies
     slow       the newest fault applies
 
 Invariants:
-    I1. When the last fault of a node is over, its machine is as the scenario set it up, but for
-        damage to its records.
-    I2. A node that stopped by itself while its disk was faulty boots again when that is over.
+    I1. After a node's last fault ends, its machine has its configured behavior again. Corrupted
+        data stays corrupted.
+    I2. A node that halted because of a disk fault boots again when the fault ends.
 
-Not here: targets and records of events (`event_executor.py`), what a disk does (`sim/machine/`).
+Event targets are resolved in `event_executor.py`. Disks are simulated in `sim/machine/`.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import Machine, actions
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.machine.disk import DiskFault
-from simswarm.worlds.sim.network.faults import either_probability
+from simswarm.worlds.sim.network.faults import union_probability
 from simswarm.worlds.sim.world import World
 
 MachineFault: TypeAlias = actions.DiskFault | actions.ClockFault | actions.Slow
 
 
 class MachineFaults:
-    """The faults of disks, clocks and speeds in one run."""
+    """Tracks the active disk, clock and slowdown faults of all machines in a run."""
 
     def __init__(self, world: World, machines: Sequence[Machine]) -> None:
         self._world = world
@@ -39,57 +39,59 @@ class MachineFaults:
         """Active faults with their nodes, the oldest first."""
 
     def begin(self, nodes: tuple[str, ...], fault: MachineFault) -> int:
-        """Begin a fault, and return the id that `end` takes. Corruption of a disk never ends."""
+        """Inject a fault, and return an id to pass to `end`. Disk corruption is permanent."""
         self._last_id += 1
         if not isinstance(fault, actions.DiskFault) or _has_duration(fault):
             self._faults[self._last_id] = nodes, fault
-            self._apply(nodes, fault, 1)
+            self._apply_fault(nodes, fault, 1)
         return self._last_id
 
     def end(self, id: int) -> tuple[str, ...]:
-        """End a fault, and return its nodes."""
+        """Remove a fault, and return the nodes that it affected."""
         if id not in self._faults:
             return ()
         nodes, fault = self._faults.pop(id)
-        self._apply(nodes, fault, -1)
+        self._apply_fault(nodes, fault, -1)
         return nodes
 
     def has_healthy_disk(self, name: str) -> bool:
-        """True if this node's disk has no active fault."""
-        return not self._disk_faults(name)
+        """Return True if this node's disk has no active fault."""
+        return not self._get_disk_faults(name)
 
-    def active_faults(self) -> list[str]:
-        """Name the disks that are still faulty at the end."""
+    def describe_active_faults(self) -> list[str]:
+        """Return a warning for each disk that is still faulty."""
         names = dict.fromkeys(name for nodes, _ in self._faults.values() for name in nodes)
         faulty = [name for name in names if not self.has_healthy_disk(name)]
         return [f"the disk of {name} is still faulty at the end" for name in faulty]
 
-    def wrong_timing(self) -> list[str]:
-        """Name the nodes that are still slow at the end, or whose clock is still wrong."""
-        found = []
+    def describe_timing_faults(self) -> list[str]:
+        """Return a warning for each node that is still slow, or still has a clock fault."""
+        warnings = []
         for nodes, fault in self._faults.values():
             for name in nodes:
                 if isinstance(fault, actions.ClockFault):
-                    found.append(f"the clock of {name} is still wrong at the end")
-                elif isinstance(fault, actions.Slow) and self._newest(name, "service_time", 0):
-                    found.append(f"{name} is still slow at the end")
-        return found
+                    warnings.append(f"the clock of {name} is still wrong at the end")
+                elif isinstance(fault, actions.Slow) and self._get_newest_fault_setting(
+                    name, "service_time", 0
+                ):
+                    warnings.append(f"{name} is still slow at the end")
+        return warnings
 
-    def _disk_faults(self, name: str) -> list[actions.DiskFault]:
+    def _get_disk_faults(self, name: str) -> list[actions.DiskFault]:
         return [
             fault
             for nodes, fault in self._faults.values()
             if name in nodes and isinstance(fault, actions.DiskFault)
         ]
 
-    def _newest(self, name: str, field: str, default: Any) -> Any:
-        """Return a property of a machine: that of the newest fault that sets it, or the default."""
+    def _get_newest_fault_setting(self, name: str, field: str, default: Any) -> Any:
+        """Return the value of `field` from the newest active fault that sets it, or the default."""
         for nodes, fault in self._faults.values():
             if name in nodes and getattr(fault, field, None) is not None:
                 default = getattr(fault, field)
         return default
 
-    def _apply(self, nodes: Sequence[str], fault: MachineFault, sign: int) -> None:
+    def _apply_fault(self, nodes: Sequence[str], fault: MachineFault, sign: int) -> None:
         """Update machines after a fault has begun (`sign` 1) or ended (`sign` -1)."""
         world = self._world
         for name in nodes:
@@ -97,19 +99,23 @@ class MachineFaults:
             match fault:
                 case actions.Slow():
                     default = machine.service_time if machine else 0
-                    world.set_service_time(name, self._newest(name, "service_time", default))
+                    world.set_service_time(
+                        name, self._get_newest_fault_setting(name, "service_time", default)
+                    )
                 case actions.DiskFault():
-                    world.fault_disk(name, _combined(self._disk_faults(name)))
+                    world.set_disk_fault(name, _combine_disk_faults(self._get_disk_faults(name)))
                 case actions.ClockFault(late=late):
                     drift = None
                     if fault.drift is not None:
                         default = machine.drift_ppm if machine else 0
-                        drift = self._newest(name, "drift", default) * PPB_PER_PPM
+                        drift = self._get_newest_fault_setting(name, "drift", default) * PPB_PER_PPM
                     skew, jump = sign * (fault.skew or 0), sign * (fault.jump or 0)
                     if drift is not None or skew or jump or (late is None and sign > 0):
-                        world.fault_clock(name, skew=skew, drift=drift, jump=jump)
+                        world.inject_clock_fault(name, skew=skew, drift=drift, jump=jump)
                     if late is not None:
-                        world.set_timer_lateness(name, self._newest(name, "late", None))
+                        world.set_timer_lateness(
+                            name, self._get_newest_fault_setting(name, "late", None)
+                        )
                 case _:
                     assert_never(fault)
 
@@ -118,7 +124,7 @@ def _has_duration(fault: actions.DiskFault) -> bool:
     return fault.slow is not None or fault.full or bool(fault.error)
 
 
-def _combined(faults: Sequence[actions.DiskFault]) -> DiskFault:
+def _combine_disk_faults(faults: Sequence[actions.DiskFault]) -> DiskFault:
     """Combine several faults of one disk."""
     slow, slower, failing, error = 0, None, 0, False
     for fault in faults:
@@ -129,6 +135,6 @@ def _combined(faults: Sequence[actions.DiskFault]) -> DiskFault:
         if fault.error is not None and fault.error >= WHOLE:
             error = True
         elif fault.error:
-            failing = either_probability(failing, fault.error)
+            failing = union_probability(failing, fault.error)
     full = any(fault.full for fault in faults)
     return DiskFault(slow=slow, full=full, error=error, failing=failing, slower=slower)

@@ -2,7 +2,7 @@
 
     scale: {web: 12}   ──>   "service scale web=12"  +  its requests to a manager
 
-Not here: the requests (`docker/client/`), sending them (`client.py`).
+The requests are built in `docker/client/`, and sent by `client.py`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from simswarm.docker.client.deploy import deploy
 from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.spec_changes import without_none
 from simswarm.runner.client import ClientRequest
-from simswarm.runner.state.events import stack_deployment
+from simswarm.runner.state.events import build_stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
 from simswarm.swarm.model.objects import Network
@@ -47,45 +47,53 @@ OperatorAction = (
 )
 
 
-def operator_request(
+def build_operator_request(
     action: OperatorAction, nodes: Sequence[str], registry: DigestLookup | None, view: ClusterView
 ) -> ClientRequest:
-    """Return the command that an action stands for; `nodes`: its resolved targets."""
+    """Return the docker command for an action whose targets resolved to `nodes`."""
     names = " ".join(nodes)
 
     def copies() -> Sequence[Network]:
-        return view.network_copies(view.some_manager())
+        return view.network_copies(view.choose_manager())
 
     match action:
         case actions.Deploy(name=name, stack=stack):
             make = partial(
                 deploy, stack.config, name, prune=action.prune, copies=copies, registry=registry
             )
-            deploys = stack_deployment(name, stack.config)
+            deploys = build_stack_deployment(name, stack.config)
             line = f"stack deploy {name or stack.name}".rstrip()
             return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)
         case actions.Update(service=service):
-            change = service_change(action)
-            line = f"service update {_flags(action)}{service}"
-            return _request(line, partial(operations.update, registry=registry), service, change)
+            change = build_service_change(action)
+            line = f"service update {_format_update_flags(action)}{service}"
+            return _build_request(
+                line, partial(operations.update_service, registry=registry), service, change
+            )
         case actions.Scale(services=services):
             counts = tuple(services.items())
             line = " ".join(f"{name}={count}" for name, count in counts)
-            return _request(f"service scale {line}", operations.scale, counts)
+            return _build_request(f"service scale {line}", operations.scale_services, counts)
         case actions.Rollback(service=services):
-            return _request(f"service rollback {' '.join(services)}", operations.rollback, services)
+            return _build_request(
+                f"service rollback {' '.join(services)}", operations.roll_back_services, services
+            )
         case actions.Remove(service=services) if services is not None:
             line = f"service rm {' '.join(services)}"
-            return _request(line, operations.remove, "service", services)
+            return _build_request(line, operations.remove_objects, "service", services)
         case actions.Remove(force=force):
-            line = f"node rm {'--force ' * force}{names}"
-            return _request(line, partial(operations.remove, force=force), "node", nodes)
+            line = f"node rm --force {names}" if force else f"node rm {names}"
+            return _build_request(
+                line, partial(operations.remove_objects, force=force), "node", nodes
+            )
         case actions.Promote():
-            return _request(
+            return _build_request(
                 f"node promote {names}", operations.change_role, nodes, NodeRole.MANAGER
             )
         case actions.Demote():
-            return _request(f"node demote {names}", operations.change_role, nodes, NodeRole.WORKER)
+            return _build_request(
+                f"node demote {names}", operations.change_role, nodes, NodeRole.WORKER
+            )
         case actions.Drain():
             return set_availability(nodes, Availability.DRAIN)
         case actions.PauseNode():
@@ -97,21 +105,21 @@ def operator_request(
             flags += [f"--label-rm {key}" for key in removed or ()]
             labels = ListChange(tuple(added.items()), removed or ())
             line = f"node update {' '.join(flags)} {names}"
-            return _request(line, operations.change_nodes, nodes, NodeChange(labels))
+            return _build_request(line, operations.change_nodes, nodes, NodeChange(labels))
 
 
-def _request(line: str, operation: Callable[..., Conversation], *args: Any) -> ClientRequest:
+def _build_request(line: str, operation: Callable[..., Conversation], *args: Any) -> ClientRequest:
     return ClientRequest(line, partial(operation, *args), retry_on_conflict=True)
 
 
 def set_availability(nodes: Sequence[str], state: Availability) -> ClientRequest:
-    """Drain, pause or activate nodes."""
+    """Return the command that drains, pauses or activates nodes."""
     line = f"node update --availability {state.name.lower()} {' '.join(nodes)}"
-    return _request(line, operations.change_nodes, nodes, NodeChange(availability=state))
+    return _build_request(line, operations.change_nodes, nodes, NodeChange(availability=state))
 
 
-def _flags(action: actions.Update) -> str:
-    """Return the commonest flags as text."""
+def _format_update_flags(action: actions.Update) -> str:
+    """Format the most common options of an update as command-line flags, for the trace."""
     flags = []
     if action.image is not None:
         flags.append(f"--image {action.image}")
@@ -125,28 +133,30 @@ def _flags(action: actions.Update) -> str:
     return "".join(f"{flag} " for flag in flags)
 
 
-def service_change(action: actions.Update) -> ServiceChange:
-    """Return the changes of an `update` action."""
+def build_service_change(action: actions.Update) -> ServiceChange:
+    """Convert a scenario's `update` action to the changes to apply to the service spec."""
     settings = {
         "task.container.image": action.image,
         "task.container.args": action.command,
         "task.container.stop_grace": action.stop_grace_period,
-        **_resources("task.limits", action.limits),
-        **_resources("task.reservations", action.reservations),
-        **_policy("update", action.update_config),
-        **_policy("rollback", action.rollback_config),
+        **_build_resource_changes("task.limits", action.limits),
+        **_build_resource_changes("task.reservations", action.reservations),
+        **_build_policy_changes("update", action.update_config),
+        **_build_policy_changes("rollback", action.rollback_config),
     }
     restart = action.restart_policy
     if restart is not None:
         settings |= {
-            "task.restart.condition": _enum_member(RestartCondition, restart.condition),
+            "task.restart.condition": _parse_enum_member(RestartCondition, restart.condition),
             "task.restart.delay": restart.delay,
             "task.restart.max_attempts": restart.max_attempts,
             "task.restart.window": restart.window,
         }
     lists = {
         "labels": ListChange(tuple(action.labels.items())),
-        "task.container.env": ListChange(tuple(f"{key}={one}" for key, one in action.env.items())),
+        "task.container.env": ListChange(
+            tuple(f"{key}={value}" for key, value in action.env.items())
+        ),
         "task.placement.constraints": ListChange(action.constraints),
     }
     return ServiceChange(
@@ -154,25 +164,25 @@ def service_change(action: actions.Update) -> ServiceChange:
     )
 
 
-def _resources(path: str, amount: actions.Resources | None) -> dict[str, Any]:
+def _build_resource_changes(path: str, amount: actions.Resources | None) -> dict[str, Any]:
     if amount is None:
         return {}
     return {f"{path}.nano_cpus": amount.cpus, f"{path}.memory_bytes": amount.memory}
 
 
-def _policy(path: str, config: actions.UpdateConfig | None) -> dict[str, Any]:
+def _build_policy_changes(path: str, config: actions.UpdateConfig | None) -> dict[str, Any]:
     if config is None:
         return {}
     return {
         f"{path}.parallelism": config.parallelism,
         f"{path}.delay": config.delay,
-        f"{path}.failure_action": _enum_member(FailureAction, config.failure_action),
+        f"{path}.failure_action": _parse_enum_member(FailureAction, config.failure_action),
         f"{path}.monitor": config.monitor,
         f"{path}.max_failure_ratio": config.max_failure_ratio,
-        f"{path}.order": _enum_member(UpdateOrder, config.order),
+        f"{path}.order": _parse_enum_member(UpdateOrder, config.order),
     }
 
 
-def _enum_member(kind: type[MemberT], word: str | None) -> MemberT | None:
-    """Return the enumeration member that Compose writes as this word."""
+def _parse_enum_member(kind: type[MemberT], word: str | None) -> MemberT | None:
+    """Return the enum member for a keyword of the Compose file format."""
     return None if word is None else kind[word.upper().replace("-", "_")]

@@ -1,10 +1,10 @@
-"""Finds the outages of a flow in the outcomes of its requests, and records them for the story.
+"""Detects outages from the request outcomes of a traffic flow, and records them in the trace.
 
 An outage begins with a failed request. It ends when requests have succeeded for `RECOVERED`, so
 that failures in quick succession are one outage. Requests end out of order: a span counts as free
 of failures only when all requests that were sent in it have ended.
 
-Not here: downtime, which expectations measure (`state/requests.py`).
+The downtime that expectations limit is measured separately, in `expectations/downtime.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,9 @@ from simswarm.worlds.sim.world import World
 RECOVERED: Duration = 5 * SECOND
 RECOVERED_AT_THE_END: Duration = SECOND
 RECOVERED_REQUESTS = 10
-"""At the end of a run, this shorter time and so many successes in a row end an outage."""
+"""The number of consecutive successful requests that ends an outage at the end of a run, provided
+that they span `RECOVERED_AT_THE_END`.
+"""
 
 
 @dataclass(slots=True, eq=False)
@@ -31,8 +33,10 @@ class _Outage:
     """The times at which the first and the last failed request were sent."""
     failed: int = 0
     served: deque[tuple[Instant, Instant]] = field(default_factory=deque)
-    """The times at which successful requests ended and were sent, in order of their ends. The first
-    was sent after `last`."""
+    """The completion and send times of the successful requests, ordered by completion time.
+
+    The first of these requests was sent after the last failed request.
+    """
     edges: set[tuple[str, str]] = field(default_factory=set)
     """The callers and callees whose failure has been recorded."""
 
@@ -41,9 +45,9 @@ class _Outage:
             self.served.popleft()
 
 
-def failure_fields(outcome: Outcome) -> dict[str, Field]:
-    """Return the fields of a record that say why a request failed, and between which services."""
-    origin = outcome.origin_of_error
+def build_failure_fields(outcome: Outcome) -> dict[str, Field]:
+    """Return the trace fields for a failed request: the cause, the caller and the callee."""
+    origin = outcome.root_cause_outcome
     cause = f"{origin.callee} is down" if origin.is_callee_down else origin.cause
     return {
         "cause": cause or None,
@@ -52,17 +56,17 @@ def failure_fields(outcome: Outcome) -> dict[str, Field]:
     }
 
 
-class Outages:
-    """The outages of one flow."""
+class OutageDetector:
+    """Detects the start and end of outages in one traffic flow."""
 
     def __init__(self, world: World, flow: str) -> None:
         self._world, self._flow = world, flow
         self._under_way: OrderedDict[int, Instant] = OrderedDict()
-        """By number: the times at which the open requests were sent, in order."""
+        """The send times of in-flight requests, by request number, oldest first."""
         self._outage: _Outage | None = None
 
     def begin(self, number: int, sent: Instant) -> None:
-        """Note that a request was sent."""
+        """Record that a request was sent."""
         self._under_way[number] = sent
 
     def cancel(self, number: int) -> None:
@@ -70,7 +74,7 @@ class Outages:
         del self._under_way[number]
 
     def add(self, number: int, service: str, outcome: Outcome) -> None:
-        """Note that a request has ended."""
+        """Record the outcome of a request."""
         sent = self._under_way.pop(number)
         if outcome.error:
             self._on_failure(sent, service, outcome)
@@ -80,7 +84,7 @@ class Outages:
             self._end_outage(RECOVERED)
 
     def finish(self) -> None:
-        """Record the end of an outage that was over shortly before the end of the run."""
+        """Record the end of an outage from which the flow recovered just before the run ended."""
         if self._outage is not None and len(self._outage.served) >= RECOVERED_REQUESTS:
             self._end_outage(RECOVERED_AT_THE_END)
 
@@ -89,15 +93,15 @@ class Outages:
         outage.service, outage.failed = service, outage.failed + 1
         outage.first, outage.last = min(outage.first, sent), max(outage.last, sent)
         outage.forget_earlier_successes()
-        origin = outcome.origin_of_error
+        origin = outcome.root_cause_outcome
         if (origin.caller, origin.callee) not in outage.edges:
             outage.edges.add((origin.caller, origin.callee))
-            fields = {"message": outcome.error, **failure_fields(outcome)}
+            fields = {"message": outcome.error, **build_failure_fields(outcome)}
             since = max(sent, origin.stuck_since - self._world.origin)
-            self._observe(service, "failing", since, fields)
+            self._record_outage_state(service, "failing", since, fields)
 
     def _end_outage(self, quiet: Duration) -> None:
-        """End the outage if requests have succeeded for `quiet` since its last failure."""
+        """End the outage if requests have been succeeding for at least the duration `quiet`."""
         outage = self._outage
         if outage is None or not outage.served:
             return
@@ -109,9 +113,11 @@ class Outages:
                 "duration": (outage.last - outage.first) / SECOND,
             }
             since, _ = outage.served[0]
-            self._observe(outage.service, "ok", since, fields)
+            self._record_outage_state(outage.service, "ok", since, fields)
 
-    def _observe(self, service: str, state: str, since: Instant, fields: dict[str, Field]) -> None:
+    def _record_outage_state(
+        self, service: str, state: str, since: Instant, fields: dict[str, Field]
+    ) -> None:
         age = (self._world.t - since) / SECOND
         self._world.observe(
             "", "traffic.state", flow=self._flow, service=service, state=state, **fields, age=age

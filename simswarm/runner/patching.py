@@ -1,4 +1,4 @@
-"""Carries out the action `patch`, as an operator would: one node after the other.
+"""Implements the `patch` action: rolling maintenance that drains and reboots one node at a time.
 
     drain ──> empty ──> shut down ──> off for `down` ──> boot ──> ready ──> activate ──> converged
 
@@ -7,8 +7,7 @@ Invariants:
     I2. A patch is complete only when all of its nodes are done; `after: ID` counts from then.
     I3. Two patches never work on the same node at the same time.
 
-Not here: what "converged" means (`waiting.py`), the sentences of the story
-(`report/patch_story.py`).
+Readiness is defined in `waiting.py`. The steps are described for users in `report/patch_story.py`.
 """
 
 from __future__ import annotations
@@ -19,11 +18,11 @@ from functools import partial
 from typing import TypeAlias
 
 from simswarm.docker.client import Done
-from simswarm.report.story import span
+from simswarm.report.story import format_span
 from simswarm.runner.client import Clients
 from simswarm.runner.operator import set_availability
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.runner.waiting import POLL_INTERVAL, compute_time_limit, explain_unready, is_ready
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -33,68 +32,75 @@ from simswarm.swarm.model.specs import Availability
 from simswarm.worlds.sim.world import World
 
 RETRY: Duration = SECOND
-"""The pause before a command that has failed is sent again."""
+"""The delay before a failed command is retried."""
 ROUTES_LIMIT: Duration = 60 * SECOND
-"""The longest wait for the nodes' tables, proxies and load balancers, once the tasks are ready.
-Docker doesn't show them, so an operator would go on even if they stay wrong."""
+"""The timeout for routing tables, proxies and load balancers to update once the tasks are ready.
+
+Docker doesn't expose their state, so a real operator would continue even if they stayed stale.
+"""
 
 Pauses: TypeAlias = Iterator[Duration]
-"""A part of a patch: it yields the time for which it waits before it continues."""
+"""A generator that runs part of a patch and yields the durations to wait between steps."""
 Boot: TypeAlias = Callable[[str], Duration]
-"""Switches a machine on, and returns the time that it takes to boot."""
+"""A callback that powers on a machine and returns its boot time."""
 
 
-class _Stuck(Exception):
-    """A step has not ended within its limit."""
+class _StepTimeout(Exception):
+    """A step of a rolling maintenance procedure has timed out."""
 
 
 @dataclass(eq=False, repr=False)
-class Patches:
-    """All patches of one run."""
+class PatchRunner:
+    """Runs the rolling maintenance procedures (`patch` events) of a run."""
 
     _world: World
     _view: ClusterView
     _clients: Clients
-    unknown_routes: Callable[[], str] = str
-    """Describes what a node, proxy or load balancer doesn't know yet."""
+    describe_stale_routes: Callable[[], str] = str
+    """Describes stale routing state in a node, proxy or load balancer; empty if there is none."""
     on_end: Callable[[Event, Instant], None] | None = None
     """Called when a patch is complete or has stopped."""
     under_way: list[Event] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
-    """For each patch that has stopped, its node and the reason."""
+    """The node and the reason for each aborted maintenance procedure."""
     warnings: list[str] = field(default_factory=list)
     _expected_end: Instant = 0
     _busy: set[str] = field(default_factory=set)
-    """The nodes that a patch is working on."""
+    """The nodes that are currently under maintenance."""
 
     def can_patch(self, name: str) -> bool:
-        """True if a node is up and in the swarm."""
-        truth, is_known = self._view.truth, self._view.committed.node_named(name) is not None
-        return is_known and name not in truth.left and not truth.is_away(name)
+        """Return True if a node is up and in the swarm."""
+        truth, is_known = self._view.truth, self._view.committed.find_node(name) is not None
+        return is_known and name not in truth.left and not truth.is_unavailable(name)
 
     def start(
         self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
     ) -> None:
-        """Begin the patch of an event. At least one of the nodes can be patched now."""
+        """Start the rolling maintenance of `nodes`, of which at least one is a running member."""
         self.under_way.append(event)
         if event.id is not None and event.id not in self._view.event_times.undone:
             self._view.event_times.start_procedure(event.id)
-            self._view.action_results.unfinished[event.id] = "the run ended before the patch did"
-        self._continue(self._patch_all(event, nodes, boot, on_complete))
+            self._view.action_results.unfinished[event.id] = (
+                "the run ended before patching finished"
+            )
+        self._resume_patch(self._patch_nodes(event, nodes, boot, on_complete))
 
-    def required_until(self) -> Instant:
-        """Return an estimate of the end, which lies in the future while a patch is under way.
-        Patches that repeat for ever don't prolong a run."""
+    def get_required_end_time(self) -> Instant:
+        """Return the estimated completion time of the rolling maintenance in progress.
+
+        The time is in the future while a patch is in progress. Return 0 if no patch is in progress
+        or all of them repeat indefinitely, so that they don't prolong the run.
+        """
         if not self.under_way or all(event.is_endless for event in self.under_way):
             return 0
         return max(self._expected_end, self._world.t + SECOND)
 
-    def _continue(self, patch: Pauses) -> None:
+    def _resume_patch(self, patch: Pauses) -> None:
         pause = next(patch, None)
         if pause is not None:
-            self._world.env.call_in(pause, self._continue, patch)
+            self._world.env.call_in(pause, self._resume_patch, patch)
 
-    def _patch_all(
+    def _patch_nodes(
         self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
     ) -> Pauses:
         assert event.patch is not None
@@ -105,154 +111,165 @@ class Patches:
                 yield POLL_INTERVAL
             self._busy.add(name)
             try:
-                yield from self._patch(event, name, boot)
-            except _Stuck as stuck:
-                self._stop(event, name, f"the patch stopped at {name}: {stuck}")
+                yield from self._patch_node(event, name, boot)
+            except _StepTimeout as stuck:
+                self._abort_patch(event, name, f"the patch stopped at {name}: {stuck}")
                 return
             finally:
                 self._busy.remove(name)
-        self._record(event, "", "complete")
+        self._record_step(event, "", "complete")
         on_complete()
         if event.id is not None:
             self._view.action_results.unfinished.pop(event.id, None)
             self._view.event_times.complete_procedure(event.id, self._world.t)
-        self._end(event)
+        self._finish_patch(event)
 
-    def _stop(self, event: Event, name: str, message: str) -> None:
-        self._end(event)
+    def _abort_patch(self, event: Event, name: str, message: str) -> None:
+        self._finish_patch(event)
         self.failures.append(message)
-        self._record(event, name, "stopped", message=message)
+        self._record_step(event, name, "stopped", message=message)
         if event.id is not None:
             self._view.action_results.unfinished[event.id] = f"the patch stopped at {name}"
 
-    def _end(self, event: Event) -> None:
+    def _finish_patch(self, event: Event) -> None:
         self.under_way.remove(event)
         if event.id is not None:
             self._view.event_times.undo(event.id, self._world.t)
         if self.on_end is not None:
             self.on_end(event, self._world.t)
 
-    def _record(self, event: Event, name: str, step: str, **fields: Field) -> None:
+    def _record_step(self, event: Event, name: str, step: str, **fields: Field) -> None:
         self._world.observe(name, "patch.step", event=event.id, step=step, **fields)
 
     # ── one node ─────────────────────────────────────────────────────────────────────────────
 
-    def _patch(self, event: Event, name: str, boot: Boot) -> Pauses:
+    def _patch_node(self, event: Event, name: str, boot: Boot) -> Pauses:
         assert event.patch is not None
         view, world = self._view, self._world
-        facts = view.committed.node_named(name)
+        facts = view.committed.find_node(name)
         if facts is None or not self.can_patch(name):
             why = "down" if name in view.truth.down else "not in the swarm"
-            self.warnings.append(f"the patch has left out {name}, which was {why} at its turn")
-            self._record(event, name, "skipped", message=why)
+            self.warnings.append(f"the patch skipped {name}, which was {why}")
+            self._record_step(event, name, "skipped", message=why)
             return
         before = facts.node.spec.availability
-        self._record(event, name, "drain")
+        self._record_step(event, name, "drain")
         yield from self._set_availability(event, name, Availability.DRAIN)
-        yield from self._wait("it is not empty", partial(self._what_runs_on, name))
-        self._record(event, name, "shutdown", down=event.patch.down / SECOND)
+        yield from self._wait_for_step(
+            "the node is not drained", partial(self._describe_remaining_work, name)
+        )
+        self._record_step(event, name, "shutdown", down=event.patch.down / SECOND)
         world.shut_down(name)
-        yield from self._wait("it has not shut down", partial(self._why_still_up, name))
+        yield from self._wait_for_step(
+            "the node has not shut down", partial(self._describe_pending_shutdown, name)
+        )
         world.power_off(name)
-        self._record(event, name, "off")
+        self._record_step(event, name, "off")
         yield event.patch.down
         yield boot(name)
-        yield from self._wait("it is not back", partial(self._why_not_ready, name))
+        yield from self._wait_for_step(
+            "the node has not become ready again", partial(self._describe_unready_node, name)
+        )
         yield from self._set_availability(event, name, before)
-        self._record(event, name, "back", availability=before.name.lower())
-        yield from self._converge(name)
-        self._record(event, name, "done")
+        self._record_step(event, name, "back", availability=before.name.lower())
+        yield from self._wait_for_convergence(name)
+        self._record_step(event, name, "done")
 
-    def _wait(self, failure: str, reason: Callable[[], str]) -> Pauses:
-        """Wait until `reason` returns an empty text.
+    def _wait_for_step(self, failure: str, reason: Callable[[], str]) -> Pauses:
+        """Poll until a maintenance step is complete, which `reason` reports by an empty string.
 
         Raises:
-            _Stuck: the limit is over.
+            _StepTimeout: The time limit has expired.
         """
-        since, limit = self._world.t, self._limit()
+        since, limit = self._world.t, self._compute_time_limit()
         while why := reason():
             if self._world.t - since >= limit:
-                raise _Stuck(f"{failure} after {span(limit)} ({why})")
+                raise _StepTimeout(f"{failure} after {format_span(limit)} ({why})")
             yield POLL_INTERVAL
 
-    def _limit(self) -> Duration:
+    def _compute_time_limit(self) -> Duration:
         services = self._view.committed.services.values()
-        return time_limit(self._world, (facts.service.spec for facts in services))
+        return compute_time_limit(self._world, (facts.service.spec for facts in services))
 
     def _set_availability(self, event: Event, name: str, availability: Availability) -> Pauses:
         """Send `docker node update` until it succeeds.
 
         Raises:
-            _Stuck: the limit is over.
+            _StepTimeout: The time limit has expired.
         """
-        since, limit = self._world.t, self._limit()
+        since, limit = self._world.t, self._compute_time_limit()
         while True:
-            answers: list[Done] = []
-            request = set_availability((self._reference(name),), availability)
-            request.event, request.on_done = event.id, answers.append
+            responses: list[Done] = []
+            request = set_availability((self._get_node_reference(name),), availability)
+            request.event, request.on_done = event.id, responses.append
             self._clients.ask(request)
-            while not answers:  # Every request ends, by a timeout if need be.
+            while not responses:  # Every request ends, by a timeout if need be.
                 yield POLL_INTERVAL
-            if not (error := " ".join(answers[0].error.split())):
+            if not (error := " ".join(responses[0].error.split())):
                 return
             if self._world.t - since >= limit:
-                raise _Stuck(f"'docker {request.method}' still fails after {span(limit)} ({error})")
+                raise _StepTimeout(
+                    f"'docker {request.method}' still fails after {format_span(limit)} ({error})"
+                )
             yield RETRY
 
-    def _reference(self, name: str) -> str:
+    def _get_node_reference(self, name: str) -> str:
         """Return a node's name, or its id if a machine has joined again under the same name."""
         committed = self._view.committed
-        newest = committed.node_named(name)
+        newest = committed.find_node(name)
         return newest.node.id if newest and len(committed.nodes_by_name[name]) > 1 else name
 
-    def _converge(self, name: str) -> Pauses:
-        """Wait until all services have been ready for the monitoring period, then for the routes.
+    def _wait_for_convergence(self, name: str) -> Pauses:
+        """Wait until all services are ready and stable, and then until routing is up to date.
 
         Raises:
-            _Stuck: the limit is over.
+            _StepTimeout: The time limit has expired.
         """
-        world, limit = self._world, self._limit()
+        world, limit = self._world, self._compute_time_limit()
         since = ready_since = world.t
         while world.t - ready_since < UPDATE_MONITOR:
             yield POLL_INTERVAL
             if not is_ready(self._view):
                 ready_since = world.t
                 if world.t - since >= limit:
-                    missing = unready_reason(world, self._view)
-                    raise _Stuck(f"not converged after {span(limit)} ({missing})")
+                    missing = explain_unready(world, self._view)
+                    raise _StepTimeout(f"not converged after {format_span(limit)} ({missing})")
         since = world.t
-        while unknown := self.unknown_routes():
+        while unknown := self.describe_stale_routes():
             if world.t - since >= ROUTES_LIMIT:
-                self.warnings.append(f"the patch went on after {name}, although {unknown}")
+                self.warnings.append(f"the patch continued after {name}, although {unknown}")
                 return
             yield POLL_INTERVAL
 
-    def _what_runs_on(self, name: str) -> str:
-        """Name a service that has a container on a node, or a task that may still start one."""
+    def _describe_remaining_work(self, name: str) -> str:
+        """Describe a container or task that is still active on a node, if there is one."""
         view = self._view
         for container in view.truth.containers.values():
             if container.node == name:
-                return f"a container of {container.service} still runs"
-        facts = view.committed.node_named(name)
+                return f"a container of {container.service} is still running"
+        facts = view.committed.find_node(name)
         if facts is None or not view.truth.is_up(name):
             return ""
         for service in view.committed.services.values():
             states = (service.tasks[id].status.state for id in facts.tasks if id in service.tasks)
             if any(TaskState.ASSIGNED <= state <= TaskState.RUNNING for state in states):
-                return f"a task of {service.name} has not ended"
+                return f"a task of {service.name} has not terminated yet"
         return ""
 
-    def _why_still_up(self, name: str) -> str:
+    def _describe_pending_shutdown(self, name: str) -> str:
         if name in self._view.truth.paused:
-            return "its dockerd is frozen"
-        return "its dockerd still runs" if self._world.host(name).up else ""
+            return "dockerd is paused"
+        return "dockerd is still running" if self._world.host(name).up else ""
 
-    def _why_not_ready(self, name: str) -> str:
-        """Ask the node too: after a short reboot the managers have never taken it for down."""
-        facts = self._view.committed.node_named(name)
+    def _describe_unready_node(self, name: str) -> str:
+        """Return the reason why a rebooted node isn't ready, or an empty string.
+
+        The node itself is checked too, because the managers don't notice a short reboot.
+        """
+        facts = self._view.committed.find_node(name)
         if name in self._view.truth.down:
-            return "its dockerd doesn't run"
+            return "dockerd is not running"
         if not self._world.is_registered(name):
-            return "it has no session with a manager"
+            return "the node has no session with a manager"
         is_listed = facts is not None and facts.node.status.state is NodeState.READY
-        return "" if is_listed else "the managers don't list it as ready"
+        return "" if is_listed else "the managers don't list the node as ready"

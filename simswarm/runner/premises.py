@@ -1,4 +1,4 @@
-"""Decides whether a run did what its scenario describes. If it didn't, the run can't pass.
+"""Checks a run's premises: every event in the scenario must take effect for the run to pass.
 
 "No request failed during the update" proves nothing if the update was refused. So every event must
 take effect, unless its failure is intended:
@@ -7,8 +7,8 @@ take effect, unless its failure is intended:
 - its command failed under a nemesis, whose random faults can break any command;
 - its command failed, and a passing expectation has read the response.
 
-Not here: recording what events did (`state/event_log.py`), the verdicts of expectations that count
-from a failed event (`expectations/monitor.py`).
+The effects of events are recorded in `state/event_log.py`. Expectations that depend on a failed
+event are overruled in `expectations/monitor.py`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ MAY_FAIL_HINT = "if that is intended, add 'may_fail: true' to the event"
 
 
 class UnmetPremise(NamedTuple):
-    """Something that a scenario describes and that didn't happen in a run.
+    """A part of a scenario that didn't happen in a run, such as an event whose command failed.
 
     Attributes:
         name: What didn't happen, such as `event 'upgrade'` or `event 2 (crash)`.
@@ -49,30 +49,30 @@ class UnmetPremise(NamedTuple):
 
     @property
     def advice(self) -> str:
-        """The message, followed for an event by the way to allow its failure."""
+        """The message for the user; for a failed event, it also suggests `may_fail: true`."""
         return self.message if self.event is None else f"{self.message} ({MAY_FAIL_HINT})"
 
 
-def find_unintended(
+def find_unintended_failures(
     failures: Iterable[FailedEvent],
     scenario: Scenario,
     checkers: Sequence[ExpectationChecker],
     trace: Sequence[TraceRecord],
 ) -> Iterator[UnmetPremise]:
-    """Yield an unmet premise for each failed event whose failure isn't intended."""
+    """Yield an `UnmetPremise` for each failed event that the scenario didn't allow to fail."""
     passed = [checker for checker in checkers if checker.verdict == "pass"]
     for failure in failures:
         event, number = failure.event, failure.number
         is_allowed = failure.cause == "command" and (
             scenario.nemesis is not None
-            or any(_has_read(checker, failure, trace) for checker in passed)
+            or any(_has_checked_failure_response(checker, failure, trace) for checker in passed)
         )
         if not event.may_fail and not is_allowed:
             name = f"event '{event.id}'" if event.id else f"event {number + 1} ({event.verb})"
             yield UnmetPremise(name, failure.cause, failure.reason, number, event.line)
 
 
-def _has_read(
+def _has_checked_failure_response(
     checker: ExpectationChecker, failure: FailedEvent, trace: Sequence[TraceRecord]
 ) -> bool:
     """Return True if an expectation's condition has read the response to a failed command."""
@@ -93,13 +93,13 @@ def _has_read(
     if reads_error and isinstance(after, AfterEvent) and after.id == failure.event.id:
         # If the previous command had the same error, this passes before the response arrives.
         return bool(responses)
-    return _was_visible(responses, checker, trace)
+    return _was_error_response_observed(responses, checker, trace)
 
 
-def _was_visible(
+def _was_error_response_observed(
     responses: Sequence[ErrorResponse], checker: ExpectationChecker, trace: Sequence[TraceRecord]
 ) -> bool:
-    """Return True if a response was its node's `last_command` at a time that decided a check."""
+    """Return True if an error response was visible in `last_command` when a check was decided."""
     start, end = checker.span if isinstance(checker, AlwaysChecker) else (checker.at, checker.at)
     if not responses or start is None or end is None:
         return False

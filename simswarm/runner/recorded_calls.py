@@ -1,4 +1,4 @@
-"""Carries out `call` events: single requests of the control API, as `simswarm serve` makes them.
+"""Executes `call` events, which replay control API requests recorded by `simswarm serve`.
 
 A served session and the replay of its recording both send their requests through this module.
 """
@@ -21,21 +21,21 @@ from simswarm.worlds.sim.world import World
 
 
 class RecordedCalls:
-    """The `call` events of one run."""
+    """Sends the recorded control API requests (`call` events) of a run."""
 
     def __init__(self, world: World, adapt: Callable[[Value], Value]) -> None:
         self._world, self._adapt = world, adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
         self.listeners: dict[int, OnReply] = {}
-        """Receivers of the answers, by event number."""
+        """The callbacks that receive the responses, by event index."""
 
     def perform(self, number: int, id: str | None, action: actions.Call) -> None:
-        """Send the event's request, or cancel that of an earlier event."""
+        """Send a `call` event's request, or cancel the earlier request that the event refers to."""
         if action.request is None:
             self._world.cancel_call(self._open.pop(action.cancel or "", 0))
             return
-        timeout = FOREVER if _is_stream(action) else RESPONSE_TIMEOUT
+        timeout = FOREVER if _is_streaming_call(action) else RESPONSE_TIMEOUT
         on_reply = partial(self._on_reply, number, id, action, self._world.t)
         call = self._world.call(action.node, self._adapt(action.request), on_reply, timeout)
         if id is not None:
@@ -50,7 +50,7 @@ class RecordedCalls:
         result: Result | None,
     ) -> None:
         error = without_secrets(result.message) if isinstance(result, CallFailed) else None
-        if error or not _is_stream(action):
+        if error or not _is_streaming_call(action):
             self._world.observe(
                 action.node,
                 "call",
@@ -66,5 +66,5 @@ class RecordedCalls:
             self.listeners[number](result)
 
 
-def _is_stream(action: actions.Call) -> bool:
+def _is_streaming_call(action: actions.Call) -> bool:
     return isinstance(action.request, FollowEvents | SubscribeLogs)

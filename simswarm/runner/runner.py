@@ -10,14 +10,14 @@ continues until the swarm has converged, for 60 s at most. After either end it w
 requests that were sent in the window of an expectation; no event fires in that time. With
 `x-outcome: checked` the swarm then settles (`outcome/`).
 
-A sweep needs the time until an expectation holds even if the deadline is long over, so it extends
+A sweep needs the time until an expectation holds even long after the deadline, so it extends
 runs that have no `until` (`run_until_measured`).
 
 Invariants:
-    I1. The same scenario, seed and engine number give the same digest, with any observers.
+    I1. The same scenario, seed and model version give the same digest, with any observers.
     I2. The end of a run depends only on the scenario and its events, never on the machine.
 
-Not here: reading files (`load.py`), saving runs (`results/`), showing them (`cli/`).
+Scenarios are loaded in `scenario/loading/`. Runs are saved in `results/`, and displayed in `cli/`.
 """
 
 from __future__ import annotations
@@ -31,53 +31,58 @@ from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
-from simswarm.report.left_data import left_data
-from simswarm.report.story import span
+from simswarm.report.left_data import find_left_behind_data
+from simswarm.report.story import format_span
 from simswarm.runner.bootstrap import (
     SwarmBootstrap,
+    allocate_existing_subnets,
+    build_external_ca_lookup,
     build_world,
-    existing_subnets,
-    external_ca_lookup,
 )
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
-from simswarm.runner.images import digest_lookup
-from simswarm.runner.premises import UnmetPremise, find_unintended
-from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
+from simswarm.runner.images import build_digest_lookup
+from simswarm.runner.premises import UnmetPremise, find_unintended_failures
+from simswarm.runner.results.assumptions import (
+    Usage,
+    collect_assumptions,
+    compute_usage,
+    select_relevant_assumptions,
+)
 from simswarm.runner.results.result import (
-    ENGINE,
+    MODEL_VERSION,
     Json,
-    expectation_json,
-    gossip_notes,
-    invariant_json,
-    model_json,
-    nemesis_json,
-    outcome_json,
-    overall,
-    state_json,
-    traffic_json,
-    view_json,
-    volume_driver_notes,
+    build_gossip_warnings,
+    build_volume_driver_warnings,
+    compute_overall_verdict,
+    serialize_expectation,
+    serialize_invariant,
+    serialize_model_notes,
+    serialize_nemesis,
+    serialize_outcome,
+    serialize_state,
+    serialize_traffic,
+    serialize_view,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.sim_settings import network_profile, simulated_image
-from simswarm.runner.simulation import Simulation, asks_about_gossip
-from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.runner.state.readiness import unknown_member
-from simswarm.runner.state.shortages import shortage_notes
+from simswarm.runner.sim_settings import build_network_profile, build_simulated_image
+from simswarm.runner.simulation import Simulation, depends_on_gossip
+from simswarm.runner.state.events import build_unprefixed_deployment
+from simswarm.runner.state.readiness import describe_missed_join
+from simswarm.runner.state.shortages import format_shortage_notes
 from simswarm.runner.waiting import (
     GOSSIP_PATIENCE,
     PATIENCE,
     POLL_INTERVAL,
-    time_limit,
-    unready_reason,
+    compute_time_limit,
+    explain_unready,
     wait_for_gossip,
 )
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.durations import LONGEST_RUN
-from simswarm.scenario.guesses import Guess
-from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.lint import unused_image_notes
+from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
@@ -88,36 +93,38 @@ from simswarm.worlds.sim.recorder import trace_digest
 from simswarm.worlds.sim.world import World
 
 GRACE: Duration = 60 * SECOND
-"""The longest time that a run without a given end goes on after its last event."""
+"""The maximum time that a run without `until` continues after its last event."""
 MEASURING_LIMIT: Duration = 1800 * SECOND
-"""Replaces `GRACE` while a time that the caller wants to measure is unknown."""
+"""The maximum run time after the last event while a requested duration is still being measured."""
 LATE_TIMES_LIMIT: Duration = 300 * SECOND
-"""The same for `measure_late_times`, whose callers mainly need the verdicts of many runs."""
+"""The maximum run time after the last event in `measure_durations_past_end`, whose callers need
+quick verdicts.
+"""
 LONGEST_IMPLIED_RUN: Duration = 7 * 24 * HOUR
-"""The limit where no `until` asks for the time, so that a mistyped duration is an error."""
+"""The maximum length of a run without `until`, so that a mistyped duration is an error."""
 SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
 REQUEST_SLICE: Duration = SLICE // 10
-"""The steps in which a run waits for requests after its end."""
+"""The time step used while waiting for in-flight requests after the end of a run."""
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 LARGE_SWARM_NODES, LARGE_SWARM_TASKS = 100, 1_000
 """A swarm with this many nodes or tasks is large."""
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
-"""Errors of a deploy that a retry can't change."""
+"""The deployment errors that are permanent, and therefore not retried."""
 NOT_FOUND = ("not found", "could not be found")
-"""Errors of a deploy that lacks an external network, secret or config."""
+"""Errors of a deploy that refers to a missing external network, secret or config."""
 
 Progress = Callable[[Instant, Instant], None]
-"""Called with the simulated time so far and the expected end; that is 0 before t = 0."""
+"""A callback that receives the simulated time and the expected end (0 before t = 0)."""
 
 
 class WorkLimitExceeded(ScenarioError):
     """A run was stopped before its result was known."""
 
 
-def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
-    """Check that `ScenarioRunner` would run a scenario as its file says.
+def require_supported_scenario(scenario: Scenario, planted: str | None = None) -> None:
+    """Check that `ScenarioRunner` supports everything that a scenario specifies.
 
     Args:
         scenario: The scenario.
@@ -129,16 +136,16 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
     name, commands = scenario.file or scenario.name, "simswarm run, replay, view and shrink"
     if scenario.hunt is not None:
         raise ScenarioError(
-            f"{name} is a hunt of managers alone (x-hunt), and this needs a whole swarm; "
-            f"{commands} take hunts"
+            f"{name} is a Raft-only hunt (x-hunt), but a full swarm is required; "
+            f"only {commands} accept hunts"
         )
     if scenario.x_mutant not in (None, planted):
         raise ScenarioError(
-            f"{name} has a planted bug (x-mutant), which this can't plant; {commands} can"
+            f"{name} has a planted bug (x-mutant), which isn't supported here; use {commands}"
         )
 
 
-def require_bounded(
+def require_end_within_limit(
     end: Instant, limit: Duration = LONGEST_RUN, hint: str = "choose an earlier end"
 ) -> None:
     """Check that a run ends within a limit. Both times are in nanoseconds.
@@ -154,14 +161,14 @@ def require_bounded(
 
 
 def _needs_gossip(scenario: Scenario) -> bool:
-    """Return True if anything in a scenario depends on names and addresses in the nodes' tables."""
-    if scenario.traffic or scenario.x_outcome or asks_about_gossip(scenario):
+    """Return True if a scenario depends on the DNS and routing tables that gossip maintains."""
+    if scenario.traffic or scenario.x_outcome or depends_on_gossip(scenario):
         return True
-    return bool(scenario.applications) and infer(scenario).has_dependencies
+    return bool(scenario.applications) and infer_applications(scenario).has_dependencies
 
 
 class ScenarioRunner:
-    """Runs one scenario: `form`, then `play` or `advance`, then `finish`."""
+    """Runs one scenario. Call `form`, then `play` or `advance`, and finally `finish`."""
 
     def __init__(
         self,
@@ -180,6 +187,9 @@ class ScenarioRunner:
         """Prepare a run.
 
         Args:
+            scenario: The scenario to run.
+            seed: The random seed, or None for the scenario's seed.
+            until: The end time in nanoseconds, or None for the scenario's `until`.
             views: Keep summaries of the state, for seeking in a bundle.
             record_steps: The first and last step to describe, for finding a difference.
             world: Use this world instead of a new simulated one.
@@ -192,7 +202,7 @@ class ScenarioRunner:
         Raises:
             ScenarioError: the scenario is a hunt, or names a bug that isn't planted.
         """
-        require_swarm(scenario, planted)
+        require_supported_scenario(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
         if not scenario.cluster.gossip and _needs_gossip(scenario):
@@ -200,14 +210,16 @@ class ScenarioRunner:
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario
         self.until = scenario.until if until is None else until
-        require_bounded(self.until or 0)
+        require_end_within_limit(self.until or 0)
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
         self._is_simulated = world is None
         self._shares_objects = shares_objects and self._is_simulated
         self._hashes_trace = digest and hashes_trace
         self.simulation = Simulation(self.world, scenario, self.seed)
         if world is None:
-            self.world.external_cas.fallback = external_ca_lookup(self.simulation.view.committed)
+            self.world.external_cas.fallback = build_external_ca_lookup(
+                self.simulation.view.committed
+            )
         self.end: Instant = 0
         """The simulated time so far."""
         self.expectations: list[ExpectationResult] = []
@@ -227,41 +239,41 @@ class ScenarioRunner:
             FormationFailed: it does not come up.
             ScenarioError: with `begin: converged`, the swarm refused the scenario's own stack.
         """
-        self._deploy(progress)
+        self._form_and_deploy(progress)
         if self.scenario.begin is not None:
             self._wait_until_ready(progress)
         if not self.begin_failure:
             self.simulation.begin()
         self._save_summary()
 
-    def _deploy(self, progress: Progress | None) -> None:
+    def _form_and_deploy(self, progress: Progress | None) -> None:
         """Form the swarm, set t = 0, and start the deploys."""
         scenario, world = self.scenario, self.world
         self._share_objects_if_large()
         # a small swarm is up at once, so that even the earliest Ctrl-C leaves a run to keep
-        on_wait = partial(progress, 0, 0) if progress is not None and self._is_large else None
+        on_wait = partial(progress, 0, 0) if progress is not None and self._is_large_swarm else None
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
-        bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
+        bootstrap.create(scenario.cluster.existing, allocate_existing_subnets(scenario))
         self.simulation.copy.prepare()
         if scenario.cluster.formed:
             self._desynchronise_timers()
             has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
             if has_requests:
                 self._unsettled_gossip = self._wait_for_gossip(on_wait)
-        world.use_profile(network_profile(scenario.cluster))
+        world.use_profile(build_network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
-            world.set_image(name, simulated_image(image))
+            world.set_image(name, build_simulated_image(image))
         for name, plugin in scenario.cluster.volume_plugins.items():
             behaviour = VolumePlugin(plugin.time, tuple(plugin.fails))
             world.install_volume_plugin(name, behaviour)
         for name, driver in scenario.cluster.secret_drivers.items():
-            provides = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
-            world.install_secret_driver(name, provides)
+            secret_driver = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
+            world.install_secret_driver(name, secret_driver)
         self.simulation.traffic.prepare()
         world.mark_origin()
-        first = self._stack_requests()
+        first = self._build_deploy_requests()
         if first is not None:
             self.simulation.clients.ask(first)
         self.simulation.on_swarm_up()
@@ -270,20 +282,25 @@ class ScenarioRunner:
         return wait_for_gossip(self.world, self.simulation.view, on_wait)
 
     def _wait_until_ready(self, progress: Progress | None) -> None:
-        """Run until the stacks are ready and move t = 0 there, or set `begin_failure`."""
+        """Run until the stacks are ready, and make that time t = 0.
+
+        On a timeout, set `begin_failure` instead.
+        """
         world, simulation = self.world, self.simulation
-        limit = time_limit(world, self.scenario.services)
+        limit = compute_time_limit(world, self.scenario.services)
         while not self._is_ready():
             if world.t >= PATIENCE:  # not earlier: most stacks need only a part of their limit
                 hint = "shorten the start times and health check intervals that `begin` waits for"
-                require_bounded(limit, LONGEST_IMPLIED_RUN, hint)
+                require_end_within_limit(limit, LONGEST_IMPLIED_RUN, hint)
             if world.t >= limit:
                 self.end = world.t
-                self.begin_failure = f"not converged after {span(limit)}: {self._unready_reason()}"
+                self.begin_failure = (
+                    f"not converged after {format_span(limit)}: {self._explain_unready()}"
+                )
                 return
             if progress is not None:
                 progress(world.t, 0)
-            self._run_before(world.t + POLL_INTERVAL)
+            self._run_world_until(world.t + POLL_INTERVAL)
         self._unsettled_gossip = None  # being ready includes gossip
         simulation.copy.pause_nodes()
         simulation.move_origin(world.t)
@@ -299,31 +316,31 @@ class ScenarioRunner:
             return False
         if not self.simulation.copy.is_ready():
             return False
-        return not (self.simulation.unknown_routes() or unknown_member(view))
+        return not (self.simulation.describe_stale_routes() or describe_missed_join(view))
 
-    def _unready_reason(self) -> str:
+    def _explain_unready(self) -> str:
         view = self.simulation.view
         refused = [
             f"{deployment.words} was not deployed: {error}"
             for deployment, error in view.action_results.not_deployed.items()
         ]
-        reason = "; ".join(refused) or unready_reason(self.world, view)
-        reason = reason or self.simulation.unknown_routes() or unknown_member(view)
-        return reason or "the deploy hasn't ended"
+        reason = "; ".join(refused) or explain_unready(self.world, view)
+        reason = reason or self.simulation.describe_stale_routes() or describe_missed_join(view)
+        return reason or "the deploy hasn't finished"
 
-    def _stack_requests(self) -> ClientRequest | None:
-        """Request one deploy for each stack: return the first, which the others follow."""
+    def _build_deploy_requests(self) -> ClientRequest | None:
+        """Build a chain of deploy commands, one per stack, and return the first, or None."""
         if not self.scenario.services:
             return None
         request = None
         stacks = [
-            one
-            for one in self.scenario.stack
-            if one.config.services or one.config.secrets or one.config.configs
+            candidate
+            for candidate in self.scenario.stack
+            if candidate.config.services or candidate.config.secrets or candidate.config.configs
         ]
         for stack in reversed(stacks):
             is_copy = stack.config.is_copy(None)  # its images are pinned already, or must not be
-            registry = None if is_copy else digest_lookup(self.world, self.scenario)
+            registry = None if is_copy else build_digest_lookup(self.world, self.scenario)
             name = stack.name if len(stacks) > 1 else ""
             request = ClientRequest(
                 f"stack deploy {name}".rstrip(),
@@ -332,39 +349,40 @@ class ScenarioRunner:
                 fatal=REFUSALS,
                 # beside other stacks, a refused one is a failed expectation, not a wrong scenario
                 on_done=None if name else self._on_deployed,
-                deploys=unprefixed_deployment(name, stack.config),
+                deploys=build_unprefixed_deployment(name, stack.config),
                 following=request,
             )
         return request
 
     def _desynchronise_timers(self) -> None:
-        """Wait for a random time of up to an election timeout, so that timers don't all start at t
-        = 0."""
+        """Wait for a random part of an election timeout, so that timers aren't aligned at t = 0."""
         raft, world = self.scenario.cluster.raft, self.world
         limit = raft.election_tick * raft.tick
         world.run(world.now + Entropy(world.seed, "/age").integer(0, limit))
 
     def advance(self, to: Instant) -> None:
-        """Run up to and including a time.
+        """Advance the simulation to the given time, including the events due at that time.
 
         Raises:
             ScenarioError: the swarm refused the scenario's own stack.
         """
-        self._run_before(to + 1)
+        self._run_world_until(to + 1)
         self.end = to
         if self._next_view is not None and to >= self._next_view:
             self._save_summary()
 
-    def _run_before(self, time: Instant) -> None:
+    def _run_world_until(self, time: Instant) -> None:
         self._share_objects_if_large()
         self.world.run(self.world.origin + time)
         if self._refused:
             raise ScenarioError(f"the stack was refused: {self._refused}")
 
     @classmethod
-    def replayed(cls, scenario: Scenario, to: Instant, planted: str | None = None) -> Self:
-        """Return a runner that has run a scenario up to and including a time, which may lie within
-        the wait for `begin: converged`."""
+    def replay_until(cls, scenario: Scenario, to: Instant, planted: str | None = None) -> Self:
+        """Return a runner that has run a scenario up to and including the given time.
+
+        The time may fall within the wait for `begin: converged`.
+        """
         runner = cls(scenario, until=to, planted=planted)
         runner.form()
         if runner.end <= to:
@@ -372,42 +390,44 @@ class ScenarioRunner:
         else:
             origin = runner.world.origin
             runner = cls(scenario, planted=planted)
-            runner._deploy(None)
+            runner._form_and_deploy(None)
             runner.simulation.move_origin(origin - runner.world.origin)
             runner.advance(to)
         runner.simulation.view.now = runner.end
         return runner
 
     def play(self, progress: Progress | None = None) -> None:
-        """Run to the end, on until the requests of all windows have ended, and until the swarm has
-        settled if its outcome is checked."""
+        """Run the scenario to its end, then let in-flight requests and the swarm settle.
+
+        The outcome checks need the settled state.
+        """
         self.play_to_end(progress)
         end, expectations = self.end, self.simulation.expectations
         outcome = None if self.begin_failure else self.simulation.outcome
-        if outcome is None and not expectations.awaits_requests(end):
+        if outcome is None and not expectations.is_awaiting_requests(end):
             return
         self.simulation.view.now = end
         self.simulation.timeline.stop()
         expectations.end(end)
         timeouts = [flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic]
-        while expectations.awaits_requests(end) and self.end < end + max(timeouts) + GRACE:
-            self._run_on(REQUEST_SLICE, progress)
+        while expectations.is_awaiting_requests(end) and self.end < end + max(timeouts) + GRACE:
+            self._advance_past_end(REQUEST_SLICE, progress)
         if outcome is not None:
-            outcome.settle(partial(self._run_on, SECOND, progress))
+            outcome.settle(partial(self._advance_past_end, SECOND, progress))
 
-    def _run_on(self, time: Duration, progress: Progress | None) -> None:
+    def _advance_past_end(self, time: Duration, progress: Progress | None) -> None:
         if progress is not None:
             progress(self.end, self.end + time)
         self.advance(self.end + time)
         self.simulation.view.now = self.end
 
     def play_to_end(self, progress: Progress | None = None) -> None:
-        """Run to the end, without waiting for requests."""
-        while not self._is_over(known := self.known_end):
+        """Run the scenario to its end, without waiting for in-flight requests."""
+        while not self._should_end(known := self.known_end):
             if self.until is None and self.end >= PATIENCE:  # A distant deadline may be met early.
                 hint = "shorten the times of its events and expectations, or set `until`"
-                require_bounded(max(known, self.end), LONGEST_IMPLIED_RUN, hint)
-            length = SHORT_SLICE if progress is not None and self._is_large else SLICE
+                require_end_within_limit(max(known, self.end), LONGEST_IMPLIED_RUN, hint)
+            length = SHORT_SLICE if progress is not None and self._is_large_swarm else SLICE
             next_slice = (self.end // length + 1) * length
             stop = min(known, next_slice) if self.end < known else next_slice
             if progress is not None:
@@ -415,13 +435,13 @@ class ScenarioRunner:
             self.advance(stop)
 
     @property
-    def _is_large(self) -> bool:
-        """True if a simulated second can take longer than people wait for progress or Ctrl-C."""
+    def _is_large_swarm(self) -> bool:
+        """True if the swarm is so large that simulating one second may delay Ctrl-C noticeably."""
         tasks = len(self.simulation.view.committed.times)
         return len(self.world.hosts) >= LARGE_SWARM_NODES or tasks >= LARGE_SWARM_TASKS
 
     def _share_objects_if_large(self) -> None:
-        if self._shares_objects and self._is_large:
+        if self._shares_objects and self._is_large_swarm:
             self.world.object_pool.is_on = True
 
     def run(self, progress: Progress | None = None) -> Run:
@@ -431,7 +451,7 @@ class ScenarioRunner:
         return self.finish()
 
     def run_until_measured(self, names: Collection[str], limit: Duration = MEASURING_LIMIT) -> Run:
-        """Run like `run`, but continue until these expectations have measured their times.
+        """Run the scenario, extending it until the named expectations have measured a duration.
 
         An explicit `until` is never exceeded. If the run is extended, the result's `until` is the
         new end, so an ordinary run with that `until` has the same verdict and digest.
@@ -458,55 +478,60 @@ class ScenarioRunner:
         return self.finish()
 
     def run_until_converged(self, limit: Instant, progress: Progress | None = None) -> str:
-        """Run in whole seconds until the swarm has converged, or up to `limit`. Return the reason
-        why it hasn't converged, or an empty text."""
+        """Run in steps of one second until the swarm has converged, or until `limit`.
+
+        Return the reason why the swarm hasn't converged, or an empty string.
+        """
         convergence = self.simulation.convergence
         self.advance(self.end + SECOND)
         while self.end < limit and not self._is_converged():
             if progress is not None:
                 progress(self.end, limit)
             self.advance(self.end + SECOND)
-        return "" if convergence.is_stable(self.end) else convergence.unconverged_reason()
+        return "" if convergence.is_stable(self.end) else convergence.explain_unconverged()
 
     def _is_converged(self) -> bool:
         return self.simulation.convergence.is_stable(self.end) and not self.simulation.clients.open
 
     @property
     def invariants(self) -> Sequence[Invariant]:
-        """All invariants that are watched."""
+        """All invariants that are checked during the run."""
         return self.simulation.monitor.invariants
 
     @property
     def known_end(self) -> Instant:
-        """The end as far as it is known now."""
+        """The earliest time at which the run can end, given what is scheduled so far."""
         if self.until is not None:
             return self.until
         simulation = self.simulation
         parts = simulation.timeline, simulation.expectations, simulation.actions.patches
         booted = simulation.actions.boots.last_end
-        return max(booted, *(part.required_until() for part in parts))
+        return max(booted, *(part.get_required_end_time() for part in parts))
 
-    def _is_over(self, known_end: Instant) -> bool:
-        """True if the run should end now. Without `until` it ends only after a whole slice, so that
-        the end doesn't depend on earlier calls of `advance`."""
+    def _should_end(self, known_end: Instant) -> bool:
+        """Return True if the run should end now.
+
+        Without `until`, the run ends only after a complete time slice, so that the end doesn't
+        depend on earlier calls of `advance`.
+        """
         if self.begin_failure:
             return True
         if self.until is not None:
             return self.end >= self.until
         if self.end < known_end or self.end % SLICE:
             return False
-        extension = self.simulation.expectations.extension()
+        extension = self.simulation.expectations.get_extra_run_time()
         if self.end >= known_end + GRACE + (extension or 0):
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
         return lasted and self._is_converged() and extension is None
 
-    def interrupt(self, why: str = "the run was interrupted") -> None:
+    def interrupt(self, reason: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
         self.until = self.end
         for checker in self.simulation.expectations.checkers:
-            checker.interrupt(why)
+            checker.interrupt(reason)
 
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
@@ -514,87 +539,92 @@ class ScenarioRunner:
         self.simulation.traffic.finish()
         if self.begin_failure:
             abandoned = self.simulation.expectations.abandon("the scenario never began")
-            self.expectations = [self._failure("begin", self.begin_failure), *abandoned]
+            self.expectations = [self._build_failed_result("begin", self.begin_failure), *abandoned]
         else:
             self.expectations = self.simulation.expectations.finish(self.end)
-        refused = "; ".join(self.refused_stacks())
+        refused = "; ".join(self.describe_refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
-            self.expectations.append(self._failure("deployed", refused))
+            self.expectations.append(self._build_failed_result("deployed", refused))
         if stopped := self.simulation.actions.patches.failures:
-            self.expectations.append(self._failure("patch", "; ".join(stopped)))
+            self.expectations.append(self._build_failed_result("patch", "; ".join(stopped)))
         if self.simulation.outcome is not None:
-            self.expectations += self.simulation.outcome.open_questions(self.end)
+            self.expectations += self.simulation.outcome.build_undecided_results(self.end)
         self._save_summary()
         return Run(
             self.scenario,
             self.seed,
             self.until,
-            self._result(),
+            self._build_result(),
             self.world.trace,
             self.invariants,
             self.expectations,
             self.world.checkpoints,
             self.views,
             self.simulation.actions.resolved,
-            guesses=relevant_guesses(self.guesses(), self.scenario, self.usage()),
+            assumptions=select_relevant_assumptions(
+                self.assumptions(), self.scenario, self.get_usage()
+            ),
             failed_events=frozenset(
                 failure.number for failure in self.simulation.find_failed_events()
             ),
         )
 
     def find_unmet_premises(self) -> list[UnmetPremise]:
-        """Return what the scenario describes and the run has not done so far (`premises.py`)."""
+        """Return the parts of the scenario that haven't happened so far, such as failed events."""
         if self.begin_failure:
             return []
         simulation = self.simulation
         failures, checkers = simulation.find_failed_events(), simulation.expectations.checkers
-        unmet = list(find_unintended(failures, self.scenario, checkers, self.world.trace))
+        unmet = list(find_unintended_failures(failures, self.scenario, checkers, self.world.trace))
         if self.scenario.nemesis is not None and simulation.view.event_times.began is None:
-            unmet.append(UnmetPremise("nemesis", "trigger", "the run ended before it began"))
+            unmet.append(
+                UnmetPremise("nemesis", "trigger", "the run ended before fault injection began")
+            )
         if self._unsettled_gossip is not None:
-            message = f"not settled after {span(GOSSIP_PATIENCE)}, when the scenario began"
+            message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
             unmet.append(UnmetPremise("gossip", "gossip", f"{message}: {self._unsettled_gossip}"))
         return unmet
 
-    def usage(self) -> Usage:
+    def get_usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
-        return usage_of(self.scenario, self.simulation.view, self.simulation.traffic)
+        return compute_usage(self.scenario, self.simulation.view, self.simulation.traffic)
 
-    def guesses(self) -> list[Guess]:
-        """Return the guesses that the run has used so far."""
-        return run_guesses(self.scenario, self.simulation.inferred, self.usage())
+    def assumptions(self) -> list[Assumption]:
+        """Return the assumptions that the run has used so far."""
+        return collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage())
 
-    def _failure(self, kind: str, message: str) -> ExpectationResult:
-        """Return the failure of something that a scenario expects without saying so."""
+    def _build_failed_result(self, kind: str, message: str) -> ExpectationResult:
+        """Return a failed result for an implicit expectation, such as a successful deploy."""
         return ExpectationResult(kind, kind, "fail", self.end, None, None, message, 0)
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 
-    def _result(self) -> Json:
+    def _build_result(self) -> Json:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
-        left, unmet = left_data(world.trace), self.find_unmet_premises()
+        left, unmet = find_left_behind_data(world.trace), self.find_unmet_premises()
         return {
             "simswarm": __version__,
-            "engine": ENGINE,
+            "model_version": MODEL_VERSION,
             "scenario": self.scenario.name,
             "seed": self.seed,
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
-            "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
-            "model": model_json(self.scenario, self.guesses()),
-            "verdict": overall(self.expectations, invariants, unmet),
+            "warnings": self._collect_warnings()
+            + list(dict.fromkeys(data.message for data in left)),
+            "model": serialize_model_notes(self.scenario, self.assumptions()),
+            "verdict": compute_overall_verdict(self.expectations, invariants, unmet),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
             "marks": {id: at / 1e9 for id, at in view.event_times.fired.items()},
-            "expectations": [expectation_json(outcome) for outcome in self.expectations],
+            "expectations": [serialize_expectation(outcome) for outcome in self.expectations],
             "unmet_premises": [premise._asdict() for premise in unmet],
-            "invariants": [invariant_json(invariant) for invariant in invariants],
-            **state_json(view),
-            "data_left_behind": [one.to_json() for one in left],
-            **traffic_json(self.simulation.traffic),
-            **nemesis_json(self.scenario),
-            **outcome_json(self.simulation.outcome),
+            "invariants": [serialize_invariant(invariant) for invariant in invariants],
+            **serialize_state(view),
+            "data_left_behind": [data.to_json() for data in left],
+            **serialize_traffic(self.simulation.traffic),
+            **serialize_nemesis(self.scenario),
+            **serialize_outcome(self.simulation.outcome),
             "timing": {
                 "wall_seconds": round(elapsed, 3),
                 "events_per_second": round(world.steps / max(elapsed, 1e-9)),
@@ -602,35 +632,35 @@ class ScenarioRunner:
             "bundle": None,
         }
 
-    def refused_stacks(self) -> list[str]:
-        """Describe the scenario's own stacks that the swarm has refused until the end."""
+    def describe_refused_stacks(self) -> list[str]:
+        """Return an error message for each of the scenario's stacks that was never deployed."""
         own = [tuple(spec.name for spec in stack.services) for stack in self.scenario.stack]
         return [
             f"{deployment.words} was not deployed: {error}"
             for deployment, error in self.simulation.view.action_results.not_deployed.items()
             if deployment.is_stack
             and deployment.services in own
-            and not self._exist(deployment.services)
+            and not self._all_services_exist(deployment.services)
             if any(words in error for words in (*REFUSALS, *NOT_FOUND))
         ]
 
-    def _exist(self, services: Sequence[str]) -> bool:
+    def _all_services_exist(self, services: Sequence[str]) -> bool:
         return all(name in self.simulation.view.committed.services_by_name for name in services)
 
-    def _warnings(self) -> list[str]:
-        found = [*self.scenario.warnings, *self.simulation.actions.warnings]
-        found += self.simulation.actions.patches.warnings
-        found += dict.fromkeys(self.simulation.copy.warnings)
-        found += [*self.simulation.traffic.warnings(), *gossip_notes(self.scenario)]
+    def _collect_warnings(self) -> list[str]:
+        warnings = [*self.scenario.warnings, *self.simulation.actions.warnings]
+        warnings += self.simulation.actions.patches.warnings
+        warnings += dict.fromkeys(self.simulation.copy.warnings)
+        warnings += [*self.simulation.traffic.warnings(), *build_gossip_warnings(self.scenario)]
         services = self.simulation.view.committed.services.values()
-        found += volume_driver_notes(facts.service.spec for facts in services)
-        found += unused_image_notes(self.scenario).values()
-        for unfired in [] if self.begin_failure else self.simulation.timeline.unfired():
+        warnings += build_volume_driver_warnings(facts.service.spec for facts in services)
+        warnings += format_unused_image_warnings(self.scenario).values()
+        for unfired in [] if self.begin_failure else self.simulation.timeline.find_unfired_events():
             event = unfired.event
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
-            found.append(f"line {event.line}: {name} never fired")
-        found += self.simulation.actions.active_faults()
-        return found + shortage_notes(self.simulation.view, self.world.trace)
+            warnings.append(f"line {event.line}: {name} never fired")
+        warnings += self.simulation.actions.describe_active_faults()
+        return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:
         self._refused = done.error
@@ -638,11 +668,11 @@ class ScenarioRunner:
     # ── views ────────────────────────────────────────────────────────────────────────────────
 
     def _save_summary(self) -> None:
-        """Keep a summary of the present state. If there are too many, drop every other one."""
+        """Store a summary of the swarm's state; if there are too many, drop every second one."""
         if self._next_view is None:
             return
         self.simulation.view.now = self.end
-        self.views.append(view_json(self.simulation.view))
+        self.views.append(serialize_view(self.simulation.view))
         if len(self.views) > VIEWS_KEPT:
             self.views = self.views[::2]
             self._view_period *= 2
@@ -662,9 +692,9 @@ def play(
     """Run a scenario from beginning to end.
 
     Args:
-        scenario: What to run.
-        seed: Instead of the scenario's own.
-        until: Where to end, instead of the scenario's own end.
+        scenario: The scenario to run.
+        seed: Overrides the scenario's seed.
+        until: Overrides the scenario's end time, in nanoseconds.
         views: Keep summaries of state, for a bundle.
         digest: False saves the time for computing digests.
         planted: The bug that the caller has planted.
@@ -681,12 +711,8 @@ def play(
     ).run()
 
 
-def measure_late_times(scenario: Scenario, run: Run) -> list[ExpectationResult]:
-    """Return the expectations of a scenario's run, with the times that the run ended too early for.
-
-    These times come from a second, longer run. All verdicts and other values remain those of `run`,
-    because a longer run also has longer windows.
-    """
+def measure_durations_past_end(scenario: Scenario, run: Run) -> list[ExpectationResult]:
+    """Return a run's expectation results, including durations that were unknown when it ended."""
     unknown = [
         result.name
         for result in run.expectations

@@ -28,7 +28,7 @@ from simswarm.worlds.sim.network.profiles import PROFILES, LinkProfile, Profile
 BITS_PER_BYTE = 8
 
 
-def simulated_image(image: FileImage) -> ImageBehaviour:
+def build_simulated_image(image: FileImage) -> ImageBehaviour:
     """Return the simulator's description of an image."""
     pull = Missing() if isinstance(image.pull, str) else image.pull
     create = CannotCreate() if isinstance(image.create, str) else image.create
@@ -46,31 +46,31 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
     )
 
 
-def network_profile(cluster: Cluster) -> Profile:
+def build_network_profile(cluster: Cluster) -> Profile:
     """Return the cluster's network and disk profile, with the scenario's link settings applied."""
     profile = PROFILES[cluster.network.profile]()
-    link = _with_settings(profile.link, cluster.network)
+    link = _apply_link_overrides(profile.link, cluster.network)
     between = profile.between_zones
     if cluster.between_zones is not None:
-        between = _with_settings(between or link, cluster.between_zones)
+        between = _apply_link_overrides(between or link, cluster.between_zones)
     return replace(profile, link=link, between_zones=between)
 
 
-def _with_settings(profile: LinkProfile, link: Link) -> LinkProfile:
+def _apply_link_overrides(profile: LinkProfile, link: Link) -> LinkProfile:
     """Override a link's profile with the values that the scenario sets."""
-    given: dict[str, Any] = {
+    overrides: dict[str, Any] = {
         name: value
         for name in ("loss", "duplicate", "reorder")
         if (value := getattr(link, name)) is not None
     }
     if link.latency is not None:
-        given["latency"] = jittered(link.latency, link.jitter or 0)
+        overrides["latency"] = add_jitter(link.latency, link.jitter or 0)
     if link.bandwidth is not None:
-        given["bandwidth"] = _bytes_per_second(link.bandwidth)
-    return replace(profile, **given)
+        overrides["bandwidth"] = _bytes_per_second(link.bandwidth)
+    return replace(profile, **overrides)
 
 
-def jittered(latency: Distribution, jitter: Duration) -> Distribution:
+def add_jitter(latency: Distribution, jitter: Duration) -> Distribution:
     """Return latency ± jitter, never below 0. For quantiles, add the jitter to p99 only."""
     if not jitter:
         return latency
@@ -83,8 +83,10 @@ def jittered(latency: Distribution, jitter: Duration) -> Distribution:
             return Quantiles(p50, p99 + jitter)
 
 
-def link_fault(link: FileLinkFault) -> LinkFault:
-    """Convert a scenario's link fault to the simulator's, which adds to the link's profile.
+def convert_link_fault(link: FileLinkFault) -> LinkFault:
+    """Convert a scenario's link fault to the network simulator's representation.
+
+    The fault applies in addition to the link's normal profile.
 
     A range of latencies becomes its midpoint with jitter; quantiles become the median with jitter.
     """

@@ -1,5 +1,6 @@
-"""Runs a scenario's timeline in a world, and evaluates conditions and expectations whenever the
-state has changed.
+"""Connects a scenario's events, traffic and checks to a simulated or real cluster (a `World`).
+
+Conditions and expectations are evaluated whenever the state has changed.
 
     World ──steps, records──> Monitor (invariants)      Timeline ──> EventExecutor ──> World
       └──changes, records──> ClusterView ──> conditions of events, expectations
@@ -11,7 +12,7 @@ Invariants:
     I1. Observers change nothing: only the timeline's actions and clients' calls touch the world.
     I2. Checkers and conditions see the cluster between steps, never within one.
 
-Not here: how long the run goes on (`runner.py`).
+The length of the run is determined in `runner.py`.
 """
 
 from __future__ import annotations
@@ -27,20 +28,20 @@ from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
-from simswarm.runner.expectations.converged import StableSpan
+from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.state.event_log import FailedEvent
-from simswarm.runner.state.readiness import stale_tables
+from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.targets import Resolver
-from simswarm.runner.state.variables import snapshot
+from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.grammar.variables import RESOLVES
-from simswarm.scenario.inference import infer
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model import Event, Scenario
-from simswarm.scenario.model.cluster import client_choice
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.cluster import get_client_and_engine_versions
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -51,42 +52,44 @@ if TYPE_CHECKING:
     from simswarm.runner.outcome.checks import OutcomeChecks
 
 CONDITION_PERIOD: Duration = SECOND
-"""The period in which conditions on `time` or `flows` are evaluated, even if nothing changed."""
+"""The polling interval for conditions that refer to `time` or `flows`."""
 
 
 _RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.", "patch.")
-"""Kinds of records that change what expectations see, beside changes of state."""
+"""The kinds of trace record that trigger an evaluation of the expectations, in addition to state
+changes.
+"""
 
 
 class Simulation:
-    """Runs one scenario in one world."""
+    """Drives a scenario's events, traffic and checks on a simulated or real cluster."""
 
     def __init__(self, world: World, scenario: Scenario, seed: int) -> None:
-        """Attach to a world that has not booted yet."""
+        """Attach to a cluster environment (`world`) whose nodes have not booted yet."""
         self._world = world
-        self.inferred = infer(scenario)
+        self.inferred = infer_applications(scenario)
         """The scenario's applications and flows, completed by inference."""
         self._up_at: Instant | None = None
         """The world's time at which the swarm was up."""
         self._has_begun = False
         self._is_scheduled = False
-        self._uses_time = uses_time(scenario)
+        self._uses_time = depends_on_time(scenario)
         self._next_wakeup: Instant | None = None
         self._injections = 0
         self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
-        view.versions = client_choice(scenario.cluster)
+        view.versions = get_client_and_engine_versions(scenario.cluster)
         if scenario.begin is None:
             view.starting_services = [service.name for service in scenario.services]
         view.applications = self.inferred.applications
-        view.flows = dict(zip(flow_names(scenario.traffic), self.inferred.flows, strict=True))
-        self.monitor.stream.on_first(self.on_committed)
-        self.monitor.on_new_swarm = self._forget_swarm
+        view.flows = dict(zip(list_flow_names(scenario.traffic), self.inferred.flows, strict=True))
+        self.monitor.stream.add_committed_listener(self.on_committed)
+        self.monitor.on_new_swarm = self._clear_committed_swarm_state
         entropy = Entropy(seed).fork("scenario")
         self.copy = CopiedSwarm(world, view, scenario)
         self.clients = Clients(world, view, self.copy.adapt)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
-        self.actions.patches.unknown_routes = self.unknown_routes
+        self.actions.patches.describe_stale_routes = self.describe_stale_routes
         self.timeline = Timeline(
             scenario.events,
             view.event_times,
@@ -100,8 +103,8 @@ class Simulation:
         triggers = [event.when for event in scenario.events if event.when is not None]
         optional = [event.id for event in scenario.events if event.may_fail and event.id]
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers, optional)
-        self.convergence = StableSpan(view, None)
-        names = flow_names(scenario.traffic)
+        self.convergence = StabilityTracker(view, None)
+        names = list_flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
         # only the monitor needs to see steps, so that one call for each is enough
@@ -116,19 +119,19 @@ class Simulation:
     def _attach_outcome_checks(self, scenario: Scenario) -> OutcomeChecks:
         """Create the outcome checks, and connect them to the world, the monitor and the clients."""
         # Most runs have no outcome checks, and needn't wait for their many modules to load.
-        from simswarm.runner.outcome.base import Observed
+        from simswarm.runner.outcome.base import RunContext
         from simswarm.runner.outcome.checks import OutcomeChecks
         from simswarm.runner.outcome.disturbances import Disturbances
 
         world, view = self._world, self.view
         disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
         world.observers.append(disturbances)
-        run = Observed(
+        run = RunContext(
             scenario, world, view, self.monitor, disturbances, self._uptime, self.traffic.servers
         )
         outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
         self.monitor.outcome = outcome.checks
-        self.clients.on_answer = outcome.on_answer
+        self.clients.on_response = outcome.on_response
         return outcome
 
     def on_swarm_up(self) -> None:
@@ -138,7 +141,10 @@ class Simulation:
         self._world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
 
     def move_origin(self, delay: Duration) -> None:
-        """Move t = 0 to a later time, before `begin`. What has happened gets negative times."""
+        """Shift t = 0 later by `delay`, so that past events get negative times.
+
+        This must be called before `begin`.
+        """
         self._world.move_origin(delay)
         self.view.committed.move_origin(delay)
         self.view.truth.move_origin(delay)
@@ -149,7 +155,7 @@ class Simulation:
         """Start the traffic, the timeline and the expectations, at t = 0."""
         self._has_begun = True
         self.traffic.begin()
-        self.timeline.begin(snapshot(self.view))
+        self.timeline.begin(build_variables(self.view))
         self._schedule_evaluation()
         self._schedule_wakeup()
 
@@ -166,18 +172,18 @@ class Simulation:
 
     def find_failed_events(self) -> list[FailedEvent]:
         """Return the events that have not taken effect so far, intended or not, in file order."""
-        failures = [*self.actions.log.find_failures(), *self.timeline.unfired()]
+        failures = [*self.actions.log.find_failures(), *self.timeline.find_unfired_events()]
         return sorted(failures, key=lambda failure: failure.number)
 
-    def unknown_routes(self) -> str:
-        """Describe what a node, proxy or load balancer doesn't know yet; empty if nothing."""
-        return stale_tables(self.view) or self.traffic.unsettled_reason()
+    def describe_stale_routes(self) -> str:
+        """Describe stale routes in a node, proxy or load balancer, or return an empty string."""
+        return describe_stale_tables(self.view) or self.traffic.unsettled_reason()
 
     def _world_time(self) -> Instant:
         return self._world.now
 
     def _uptime(self) -> Instant:
-        """Nanoseconds since the swarm was up; 0 before. It never goes back, even if t = 0 moves."""
+        """Nanoseconds since the swarm formed, or 0 before that; unaffected by `move_origin`."""
         return 0 if self._up_at is None else self._world.env.now - self._up_at
 
     def _clock(self) -> Instant:
@@ -187,13 +193,13 @@ class Simulation:
     # ── callbacks of the world ───────────────────────────────────────────────────────────────
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        """Apply a committed entry to the view."""
+        """Apply a committed Raft log entry to the tracked cluster state."""
         self.view.committed.commit(changes, self._clock())
         if self.outcome is not None:
             self.outcome.on_committed(changes)
         self._schedule_evaluation()
 
-    def _forget_swarm(self) -> None:
+    def _clear_committed_swarm_state(self) -> None:
         committed = self.view.committed
         gone: list[Change] = [Deleted(facts.service) for facts in committed.services.values()]
         gone += [Deleted(facts.node) for facts in committed.nodes.values()]
@@ -201,7 +207,7 @@ class Simulation:
         self.view.truth.group.clear()
 
     def on_record(self, record: TraceRecord) -> None:
-        """Pass a new trace record to the monitor, and apply it to the view."""
+        """Pass a trace record to the invariant monitor, and update the tracked cluster state."""
         self.monitor.on_record(record)
         truth = self.view.truth
         before = truth.revision
@@ -222,19 +228,18 @@ class Simulation:
     # ── evaluation ───────────────────────────────────────────────────────────────────────────
 
     def _schedule_evaluation(self) -> None:
-        """Schedule an evaluation of the expectations at this instant, after all other events that
-        are due now."""
+        """Schedule an evaluation of the expectations, after all other events that are due now."""
         if not self._is_scheduled and self._has_begun:
             self._is_scheduled = True
-            self._world.env.call_in(0, self._on_scheduled, None)
+            self._world.env.call_in(0, self._on_evaluation_timer, None)
 
-    def _on_scheduled(self, _: None) -> None:
+    def _on_evaluation_timer(self, _: None) -> None:
         self._is_scheduled = False
-        self._evaluate()
+        self._evaluate_expectations()
 
-    def _evaluate(self) -> None:
+    def _evaluate_expectations(self) -> None:
         now = self.view.now = self._clock()
-        self.timeline.check_conditions(snapshot(self.view), now)
+        self.timeline.check_conditions(build_variables(self.view), now)
         self.convergence.observe(now)
         self.expectations.observe(now)
         self._schedule_wakeup()
@@ -242,7 +247,7 @@ class Simulation:
     def _schedule_wakeup(self) -> None:
         """Schedule a wake-up for the next event or deadline, unless an earlier one exists."""
         now = self._clock()
-        due, requested = self.timeline.next_due, self.expectations.next_wakeup(now)
+        due, requested = self.timeline.next_due, self.expectations.get_next_wakeup(now)
         if self._uses_time:
             next_period = (now // CONDITION_PERIOD + 1) * CONDITION_PERIOD
             requested = next_period if requested is None else min(requested, next_period)
@@ -262,25 +267,25 @@ class Simulation:
         self._next_wakeup = None
         self.view.now = self._clock()
         self.timeline.run_due(self.view.now)
-        self._evaluate()
+        self._evaluate_expectations()
 
 
-def uses_time(scenario: Scenario) -> bool:
-    """True if any condition of a scenario depends on the time itself, or on requests."""
-    return any(path[0] in ("time", "flows") for path in _variables(scenario))
+def depends_on_time(scenario: Scenario) -> bool:
+    """Return True if any condition in a scenario refers to the current time or to traffic."""
+    return any(path[0] in ("time", "flows") for path in _collect_variable_paths(scenario))
 
 
-def asks_about_gossip(scenario: Scenario) -> bool:
-    """True if any condition of a scenario depends on gossip."""
+def depends_on_gossip(scenario: Scenario) -> bool:
+    """Return True if any condition of a scenario depends on gossip."""
     return any(
         str(path[-1]).startswith("gossip_") or RESOLVES in path[2:3]
-        for path in _variables(scenario)
+        for path in _collect_variable_paths(scenario)
     )
 
 
-def _variables(scenario: Scenario) -> list[Sequence[object]]:
+def _collect_variable_paths(scenario: Scenario) -> list[Sequence[object]]:
     """Return the paths of all variables that the conditions name."""
-    conditions = [getattr(one.check, "condition", None) for one in scenario.expect]
+    conditions = [getattr(expectation.check, "condition", None) for expectation in scenario.expect]
     conditions += [event.when for event in scenario.events]
     paths = [path for condition in conditions if condition is not None for path in condition.paths]
     return [path.parts for path in paths]

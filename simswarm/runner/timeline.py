@@ -1,4 +1,4 @@
-"""Fires a scenario's events when their triggers are due, and undoes them after their `for`.
+"""Fires a scenario's events when they are due, and reverts them when their duration expires.
 
     at, every ──> queue ──due──> fire ──> perform the action
     when ──true──> queue          │
@@ -15,7 +15,7 @@ Invariants:
     I3. `after` follows the first firing of its event; of a nemesis, the end of its window, when all
         that it did is undone; of a `patch`, its completion.
 
-Not here: what actions do (`event_executor.py`), the clock (`simulation.py`).
+Actions are executed in `event_executor.py`, and `simulation.py` provides the clock.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Any
 
-from simswarm.runner.event_executor import EventExecutor, Undo
+from simswarm.runner.event_executor import EventExecutor, UndoAction
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.events import EventTimes
 from simswarm.scenario.grammar.cel import Condition
@@ -42,19 +42,19 @@ NEMESIS_NUMBER = 2**63
 
 
 @dataclass(slots=True, eq=False)
-class _Planned:
+class _PlannedEvent:
     """One event and its progress."""
 
     number: int
     event: Event
     fired: int = 0
-    undos: list[Undo] = field(default_factory=list)
+    undos: list[UndoAction] = field(default_factory=list)
     condition_value: bool = True
     """The value of a `when` condition when it was last evaluated."""
 
 
 class Timeline:
-    """All events of a run."""
+    """Schedules, fires and undoes the events of a run."""
 
     def __init__(
         self,
@@ -64,30 +64,34 @@ class Timeline:
         entropy: Entropy,
         window: TimeRange | None = None,
     ) -> None:
-        """`window`: the time in which the nemesis (random faults) is active, if there is one."""
+        """Plan the events. `window` is the period in which the nemesis injects faults, if any."""
         self.lateness: Callable[[], Duration] = int
         """Returns how much later than `now` an action really happens; 0 in a simulation."""
         self._window = window
-        self._plan = {number: _Planned(number, event) for number, event in enumerate(events)}
-        self._by_id = {one.event.id: one for one in self._plan.values() if one.event.id is not None}
+        self._plan = {number: _PlannedEvent(number, event) for number, event in enumerate(events)}
+        self._by_id = {
+            planned.event.id: planned
+            for planned in self._plan.values()
+            if planned.event.id is not None
+        }
         self._event_times = event_times
         self._executor = executor
         self._entropy = entropy
         self._queue: list[tuple[Instant, int, int]] = []
         """A heap of (time, number of the event, UNDO or FIRE)."""
-        self._by_trigger: dict[str, list[_Planned]] = {}
-        self._waiting: list[_Planned] = []
+        self._by_trigger: dict[str, list[_PlannedEvent]] = {}
+        self._waiting: list[_PlannedEvent] = []
         self._last: Instant = 0
         """The time of the last action."""
         self._required: Instant | None = None
-        """The result of `required_until`, until an event is scheduled or becomes due."""
+        """The result of `get_required_end_time`, until an event is scheduled or becomes due."""
 
     def begin(self, variables: Mapping[str, Any]) -> None:
         """Schedule the events with a fixed time, and evaluate the conditions for the first time."""
         for planned in self._plan.values():
             match planned.event.trigger:
                 case At() | Every() as trigger:
-                    self._schedule_first(planned, trigger)
+                    self._schedule_first_firing(planned, trigger)
                 case AfterEvent(id, _):
                     self._by_trigger.setdefault(id, []).append(planned)
                 case Condition() as condition:
@@ -98,23 +102,25 @@ class Timeline:
             heappush(self._queue, (self._window.end, NEMESIS_NUMBER, FIRE))
 
     def add(self, number: int, event: Event) -> None:
-        """Schedule one more event; it has `at` or `every`, and the next number in file order."""
+        """Add an event with an `at` or `every` trigger; `number` must be the next event index."""
         assert isinstance(event.trigger, At | Every)
-        self._plan[number] = _Planned(number, event)
-        self._schedule_first(self._plan[number], event.trigger)
+        self._plan[number] = _PlannedEvent(number, event)
+        self._schedule_first_firing(self._plan[number], event.trigger)
 
-    def _schedule_first(self, planned: _Planned, trigger: At | Every) -> None:
+    def _schedule_first_firing(self, planned: _PlannedEvent, trigger: At | Every) -> None:
         if isinstance(trigger, At):
-            self._schedule(trigger.at, planned, FIRE)
+            self._schedule_action(trigger.at, planned, FIRE)
         else:
-            self._schedule(trigger.start + self._draw(trigger.period, planned), planned, FIRE)
+            self._schedule_action(
+                trigger.start + self._draw_period(trigger.period, planned), planned, FIRE
+            )
 
     def forget(self, number: int) -> None:
-        """Free the memory of an added event that has fired and isn't undone."""
+        """Discard an added event that has fired and needs no undoing, to free memory."""
         del self._plan[number]
 
     def stop(self) -> None:
-        """Fire no further event. Those that have fired are still undone after their `for`."""
+        """Cancel all future events. Active events are still reverted at their scheduled end."""
         self._queue = sorted(entry for entry in self._queue if entry[2] == UNDO)
         self._waiting.clear()
 
@@ -129,7 +135,7 @@ class Timeline:
                 triggered.append(planned)
         for planned in triggered:
             self._waiting.remove(planned)
-            self._schedule(now, planned, FIRE)
+            self._schedule_action(now, planned, FIRE)
 
     @property
     def next_due(self) -> Instant | None:
@@ -142,49 +148,49 @@ class Timeline:
             _, number, kind = heappop(self._queue)
             self._required = None
             if number == NEMESIS_NUMBER:
-                self._open_or_close_window(now)
+                self._toggle_nemesis(now)
                 continue
             planned = self._plan[number]
             if not planned.event.is_endless:
                 self._last = now
             if kind == FIRE:
-                self._fire(planned, now)
+                self._fire_event(planned, now)
             else:
                 if planned.event.id is not None:
                     self._event_times.undo(planned.event.id, now)
                 self._executor.undo(planned.event, planned.undos.pop(0))
 
-    def _open_or_close_window(self, now: Instant) -> None:
-        """Start the nemesis at the first call, stop it at the second."""
+    def _toggle_nemesis(self, now: Instant) -> None:
+        """Start random fault injection on the first call, and stop it on the second."""
         self._last = now
         times = self._event_times
         if times.began is None:
             assert self._window is not None
             times.began, times.undo_due[NEMESIS] = now, self._window.end
-            self._executor.nemesis(active=True)
+            self._executor.record_nemesis_state(active=True)
             return
         times.fire(NEMESIS, now)
         times.undo(NEMESIS, now)
-        self._executor.nemesis(active=False)
-        self._schedule_followers(NEMESIS, now)
+        self._executor.record_nemesis_state(active=False)
+        self._schedule_dependent_events(NEMESIS, now)
 
-    def _schedule_followers(self, id: str, now: Instant) -> None:
-        """Schedule the events that wait for this one (`after: ID`)."""
+    def _schedule_dependent_events(self, id: str, now: Instant) -> None:
+        """Schedule the events whose `after` trigger refers to the given event."""
         for follower in self._by_trigger.get(id, ()):
             trigger = follower.event.trigger
             assert isinstance(trigger, AfterEvent)
-            self._schedule(now + self.lateness() + trigger.delay, follower, FIRE)
+            self._schedule_action(now + self.lateness() + trigger.delay, follower, FIRE)
 
     def on_patch_end(self, event: Event, now: Instant) -> None:
-        """Count the end of a patch as the last action, and schedule the events that wait for it."""
+        """Record that a rolling maintenance has ended, and schedule the events that follow it."""
         self._required = None
         if not event.is_endless:
             self._last = now
-        if event.id is not None and self._event_times.happened(event.id) == now:
-            self._schedule_followers(event.id, now)
+        if event.id is not None and self._event_times.get_reference_time(event.id) == now:
+            self._schedule_dependent_events(event.id, now)
 
-    def required_until(self) -> Instant:
-        """Return the time of the last scheduled event, chains of `after` included.
+    def get_required_end_time(self) -> Instant:
+        """Return the time of the last scheduled event, including events triggered by other events.
 
         Endless events and those that wait for a condition don't prolong a run.
         """
@@ -201,35 +207,37 @@ class Timeline:
                 is_over = planned.fired and not isinstance(trigger, Every)
                 ends.append(max(pending) + (0 if is_over else undo))
             elif isinstance(trigger, AfterEvent) and not planned.fired:
-                before = self._firing_time(trigger.id, queue)
+                before = self._find_firing_time(trigger.id, queue)
                 ends.append(0 if before is None else before + trigger.delay + undo)
         self._required = max(ends)
         return self._required
 
     def is_repeated(self, number: int) -> bool:
-        """Return True if the event of this number has `every`."""
+        """Return True if the event with this number repeats periodically (`every`)."""
         return number in self._plan and self._plan[number].event.every is not None
 
-    def unfired(self) -> list[FailedEvent]:
+    def find_unfired_events(self) -> list[FailedEvent]:
         """Return the events that have not fired, in file order, each with the reason."""
         return [
-            FailedEvent(number, planned.event, "trigger", f"never fired: {self._explain(planned)}")
+            FailedEvent(
+                number, planned.event, "trigger", f"never fired: {self._explain_unfired(planned)}"
+            )
             for number, planned in self._plan.items()
             if not planned.fired
         ]
 
-    def _explain(self, unfired: _Planned) -> str:
+    def _explain_unfired(self, unfired: _PlannedEvent) -> str:
         match unfired.event.trigger:
             case Condition() if unfired.condition_value:
-                return "its condition was true from the start, and 'when' waits for a change"
+                return "the condition was true from the start, but 'when' fires only on a change"
             case Condition():
-                return "its condition never became true"
-            case AfterEvent(id) if self._event_times.happened(id) is None:
-                return f"it was still waiting for '{id}' when the run ended"
+                return "the 'when' condition never became true"
+            case AfterEvent(id) if self._event_times.get_reference_time(id) is None:
+                return f"the event was still waiting for '{id}' when the run ended"
             case _:
                 return "the run ended before the event was due"
 
-    def _fire(self, planned: _Planned, now: Instant) -> None:
+    def _fire_event(self, planned: _PlannedEvent, now: Instant) -> None:
         event = planned.event
         planned.fired += 1
         first = planned.fired == 1
@@ -240,28 +248,32 @@ class Timeline:
             planned.undos.append(done)
             if event.id is not None:
                 self._event_times.undo_due.setdefault(event.id, now + event.undo_after)
-            self._schedule(now + event.undo_after, planned, UNDO)
+            self._schedule_action(now + event.undo_after, planned, UNDO)
         if isinstance(event.trigger, Every):
-            self._repeat(planned, event.trigger, now)
-        if first and event.id is not None and self._event_times.happened(event.id) is not None:
-            self._schedule_followers(event.id, now)
+            self._schedule_repetition(planned, event.trigger, now)
+        if (
+            first
+            and event.id is not None
+            and self._event_times.get_reference_time(event.id) is not None
+        ):
+            self._schedule_dependent_events(event.id, now)
 
-    def _repeat(self, planned: _Planned, trigger: Every, now: Instant) -> None:
+    def _schedule_repetition(self, planned: _PlannedEvent, trigger: Every, now: Instant) -> None:
         if trigger.times is not None and planned.fired >= trigger.times:
             return
-        at = now + max(1, self._draw(trigger.period, planned))
+        at = now + max(1, self._draw_period(trigger.period, planned))
         if trigger.until is None or at <= trigger.until:
-            self._schedule(at, planned, FIRE)
+            self._schedule_action(at, planned, FIRE)
 
-    def _schedule(self, at: Instant, planned: _Planned, kind: int) -> None:
+    def _schedule_action(self, at: Instant, planned: _PlannedEvent, kind: int) -> None:
         heappush(self._queue, (at, planned.number, kind))
         self._required = None
 
-    def _draw(self, period: Distribution, planned: _Planned) -> int:
+    def _draw_period(self, period: Distribution, planned: _PlannedEvent) -> int:
         stream = self._entropy.fork(f"{planned.number}/{planned.fired}")
         return Draws(stream).duration(sampler(period))
 
-    def _firing_time(
+    def _find_firing_time(
         self, id: str, queue: Mapping[int, Sequence[tuple[Instant, int]]]
     ) -> Instant | None:
         """Return the time at which the event of this id fires, if it is known."""
@@ -269,7 +281,7 @@ class Timeline:
         while id not in seen:
             seen.add(id)
             if id in self._event_times.fired:
-                return self._event_times.moment(AfterEvent(id, delay))
+                return self._event_times.resolve_time(AfterEvent(id, delay))
             if id == NEMESIS and self._window is not None:
                 return self._window.end + delay
             planned = self._by_id.get(id)

@@ -1,4 +1,4 @@
-"""Finds the switches and physical links that the targets of a fault mean."""
+"""Resolves the targets of a fault to switches and physical links."""
 
 from __future__ import annotations
 
@@ -8,46 +8,46 @@ from simswarm.scenario.grammar.targets import Group, Named, Target
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Links = tuple[tuple[str, ...], tuple[str, ...]]
-"""The physical links from some racks, switches or nodes to others."""
+"""A set of directed physical links between racks, switches or nodes."""
 
 
-def named_switches(network: PhysicalNetwork, targets: Sequence[Target]) -> tuple[str, ...]:
-    """Return the switches among targets, and the racks that have links."""
+def find_named_switches(network: PhysicalNetwork, targets: Sequence[Target]) -> tuple[str, ...]:
+    """Return the targets that name a switch, or a rack that has physical links."""
     names = (target.name for target in targets if isinstance(target, Named))
-    return tuple(name for name in names if network.forwards(name) and network.neighbours(name))
+    return tuple(name for name in names if network.can_forward(name) and network.neighbours(name))
 
 
-def links_between(
+def find_links_between(
     network: PhysicalNetwork, sources: Sequence[Target], targets: Sequence[Target]
 ) -> list[Links] | None:
-    """Return the physical links of a `link` fault; None if the fault is between nodes.
+    """Return the physical links of a `link` fault, or None if the fault is between nodes.
 
     Racks stand for their nodes, unless each is linked to everything at the other end.
     """
-    named = named_switches(network, (*sources, *targets))
+    named = find_named_switches(network, (*sources, *targets))
     if not named:
         return None
-    found: list[Links] = []
+    links: list[Links] = []
     for source in network.graph:
-        ends = tuple(end for end in network.neighbours(source) if _includes(targets, end))
-        if ends and _includes(sources, source):
-            found.append(((source,), ends))
+        ends = tuple(end for end in network.neighbours(source) if _targets_include(targets, end))
+        if ends and _targets_include(sources, source):
+            links.append(((source,), ends))
     if any(name in network.switches for name in named):
-        return found
+        return links
     if Group.ALL in (*sources, *targets):
-        return found if len(named) + 1 == len(sources) + len(targets) else None
-    return found if sum(len(ends) for _, ends in found) == len(sources) * len(targets) else None
+        return links if len(named) + 1 == len(sources) + len(targets) else None
+    return links if sum(len(ends) for _, ends in links) == len(sources) * len(targets) else None
 
 
-def links_out_of(network: PhysicalNetwork, group: Sequence[Target]) -> Iterator[Links]:
-    """Yield the links that a partition cuts: from the switches of a group to anything outside it.
+def find_outgoing_links(network: PhysicalNetwork, group: Sequence[Target]) -> Iterator[Links]:
+    """Yield the physical links that lead out of a group's switches, which a partition cuts.
 
     A node that is linked only to switches of the group belongs to the group.
     """
 
     def is_inside(name: str) -> bool:
-        uplinks = () if network.forwards(name) else network.neighbours(name)
-        return _includes(group, name) or (bool(uplinks) and all(map(is_inside, uplinks)))
+        uplinks = () if network.can_forward(name) else network.neighbours(name)
+        return _targets_include(group, name) or (bool(uplinks) and all(map(is_inside, uplinks)))
 
     for switch in network.switches:
         outside = tuple(name for name in network.neighbours(switch) if not is_inside(name))
@@ -55,5 +55,5 @@ def links_out_of(network: PhysicalNetwork, group: Sequence[Target]) -> Iterator[
             yield (switch,), outside
 
 
-def _includes(targets: Sequence[Target], name: str) -> bool:
+def _targets_include(targets: Sequence[Target], name: str) -> bool:
     return Group.ALL in targets or Named(name) in targets

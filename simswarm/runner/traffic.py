@@ -1,9 +1,9 @@
-"""Sends the requests of a scenario's `traffic`, and counts their outcomes.
+"""Generates the client requests in a scenario's `traffic` section, and records their outcomes.
 
     flow ──> request ──> client, simulated or live ──> outcome ──> records, counts, expectations
                             ^────── retries ──────────────┘
 
-Not here: the way of a request and the servers (`sim/traffic/`), outages (`outages.py`).
+Request routing and servers are simulated in `sim/traffic/`. Outages are detected in `outages.py`.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from functools import partial
 from typing import Any
 
 from simswarm.runner.applications import ServiceDirectory
-from simswarm.runner.outages import Outages, failure_fields
+from simswarm.runner.outages import OutageDetector, build_failure_fields
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.targets import write_target
-from simswarm.scenario.inference import Inferred
+from simswarm.scenario.grammar.targets import serialize_target
+from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
@@ -28,55 +28,55 @@ from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Service
 from simswarm.worlds.sim.traffic.balancer import Balancer, Checks
 from simswarm.worlds.sim.traffic.client import SimulatedClient
-from simswarm.worlds.sim.traffic.exchange import KeptConnections
+from simswarm.worlds.sim.traffic.exchange import ConnectionPool
 from simswarm.worlds.sim.traffic.requests import (
     BY_PORT,
     NO_MATCH,
     NO_NETWORK,
-    Break,
+    BrokenConnection,
     Client,
     Outcome,
     Request,
 )
-from simswarm.worlds.sim.traffic.servers import MOST_EXCHANGES, Servers
-from simswarm.worlds.sim.traffic.tcp import tables_of
+from simswarm.worlds.sim.traffic.servers import MAX_OPEN_EXCHANGES, Servers
+from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 from simswarm.worlds.sim.world import World
 
 HTTP_PORT = 80
 WARM_UP_PERIOD: Duration = SECOND
-"""Before t = 0, clients and load balancers look for their services in this period."""
+"""The interval at which clients and load balancers poll for their services before t = 0."""
 
 
 @dataclass(slots=True, eq=False)
 class FlowState:
-    """A flow and its requests so far."""
+    """The state and request statistics of one traffic flow."""
 
     flow: Flow
     name: str
-    outages: Outages
+    outages: OutageDetector
     client: Client = field(init=False)
     service: Service | None = None
-    """The service of the last request: clients go on when it has been removed."""
+    """The target of the last request. Clients keep sending to it after it has been removed."""
     proxy: Service | None = None
     request: Request | None = None
-    """The last request; a load balancer checks its port."""
+    """The most recent request, whose port the load balancer uses for health checks."""
     sent: int = 0
     broken: int = 0
-    """Number of kept connections that broke."""
+    """The number of persistent connections that broke."""
     errors: Counter[str] = field(default_factory=Counter)
     """Number of failed requests by reason."""
     latencies: Counter[Duration] = field(default_factory=Counter)
-    """Successful requests by latency, in whole tenths of a millisecond."""
+    """A histogram of the latencies of successful requests, in units of 0.1 ms."""
     answered_by: Counter[str] = field(default_factory=Counter)
-    """Successful requests by the service that answered, behind the proxy if there is one."""
+    """Successful requests by the service that responded, behind the proxy if there is one."""
     reached: set[str] = field(default_factory=set)
     """The services that its requests were sent to, directly or through calls."""
 
     def summary(self) -> dict[str, Any]:
-        """Return the numbers for a result. Latencies are in seconds."""
+        """Return the flow's entry in the result's `traffic` list. Latencies are in seconds."""
         return {
             "name": self.name,
-            "to": write_target(self.flow.to),
+            "to": serialize_target(self.flow.to),
             "through": self.flow.through,
             "via": self.flow.via,
             "from": self.flow.source,
@@ -86,12 +86,12 @@ class FlowState:
             "under_way": self.sent - self.errors.total() - self.latencies.total(),
             "broken_connections": self.broken,
             "errors": dict(sorted(self.errors.items())),
-            "latency": {f"p{share}": self._latency(share) for share in (50, 99)},
+            "latency": {f"p{share}": self._compute_latency_percentile(share) for share in (50, 99)},
             "answered_by": dict(sorted(self.answered_by.items())),
             "reached": sorted(self.reached),
         }
 
-    def _latency(self, share: int) -> float | None:
+    def _compute_latency_percentile(self, share: int) -> float | None:
         """Return the latency that this percentage of successful requests didn't exceed."""
         remaining = -(-self.latencies.total() * share // 100)
         for latency, count in sorted(self.latencies.items()):
@@ -102,8 +102,8 @@ class FlowState:
 
 
 @dataclass(slots=True, eq=False)
-class Sent:
-    """A request that is under way."""
+class PendingRequest:
+    """An in-flight request."""
 
     state: FlowState
     number: int
@@ -112,57 +112,63 @@ class Sent:
     service: str
     """The service that `to` selected."""
     counts_for: tuple[str, ...]
-    """The services whose availability it measures."""
+    """The services whose availability statistics include this request."""
     attempts: list[Outcome] = field(default_factory=list)
 
 
 class TrafficRunner:
-    """All requests of one run, and the applications that answer them."""
+    """Generates the requests of a run, and starts the applications that serve them."""
 
     def __init__(
         self,
         world: World,
         view: ClusterView,
-        inferred: Inferred,
+        inferred: InferenceResult,
         names: Sequence[str],
         entropy: Entropy,
     ) -> None:
-        """`names`: those of the flows, in order."""
+        """Prepare the flows. `names` are the names of `inferred.flows`, in the same order."""
         self._world, self._view, self._inferred, self._entropy = world, view, inferred, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
         self._directory = ServiceDirectory(view, inferred)
         self.servers = Servers(world, self._directory, entropy.fork("servers"))
         self.flows = [
-            FlowState(flow, name, Outages(world, name))
+            FlowState(flow, name, OutageDetector(world, name))
             for flow, name in zip(inferred.flows, names, strict=True)
         ]
         self._has_begun = False
         self._sent = 0
         """Number of requests of all flows; also the number of the last one."""
         self.traced = 0
-        """The number of a request that is recorded with all its calls; 0 once it is."""
+        """The number of the request to trace with all its calls; reset to 0 once it is recorded."""
 
     def prepare(self) -> None:
         """Start the applications, clients and load balancers, before any container starts."""
         if self._inferred.has_dependencies or self.flows:
             self._start_applications()
         for number, state in enumerate(self.flows):
-            on_break = partial(self._on_break, state) if state.flow.connections == "kept" else None
+            on_break = (
+                partial(self._on_connection_broken, state)
+                if state.flow.connections == "kept"
+                else None
+            )
             entropy = self._entropy.fork(f"traffic/{number}")
-            state.client = self._new_client(state, entropy, on_break)
+            state.client = self._create_client(state, entropy, on_break)
             self._world.env.call_in(WARM_UP_PERIOD, self._warm_up, state)
 
     def begin(self) -> None:
-        """Start to send."""
+        """Start sending requests."""
         self._has_begun = True
         for number, state in enumerate(self.flows):
             first = self._entropy.fork(f"traffic/{number}/first")
-            self._world.env.call_in(first.integer(1, state.flow.rate.interval), self._send, state)
+            self._world.env.call_in(
+                first.integer(1, state.flow.rate.interval), self._send_request, state
+            )
 
     def warnings(self) -> Iterator[str]:
-        """Yield notes for the result."""
+        """Yield a warning for each reason why requests of a flow weren't measured."""
         for state in self.flows:
-            for reason, count in self._view.requests.log(state.name).reasons_of_missed.items():
+            for reason, count in self._view.requests.log(state.name).misses_by_reason.items():
                 yield f"{plural(count, 'request')} of '{state.name}' went unmeasured: {reason}"
 
     def finish(self) -> None:
@@ -171,37 +177,40 @@ class TrafficRunner:
             state.outages.finish()
 
     def unsettled_reason(self) -> str:
-        """Return what a proxy, load balancer or client doesn't know yet; empty if nothing."""
+        """Describe a proxy, load balancer or client with stale state, if there is one."""
         for state in self.flows:
             if state.request is not None:
-                if node := state.client.misjudged_node(state.request):
-                    return f"the load balancer of {state.name} is wrong about {node}"
+                if node := state.client.find_stale_backend(state.request):
+                    return f"the load balancer of {state.name} has a stale health status for {node}"
             elif not self._has_begun and self._is_deployed(state.flow):
                 return f"the client of {state.name} isn't ready"
         return self.servers.unsettled_reason()
 
     def _is_deployed(self, flow: Flow) -> bool:
-        """True if all services of a flow exist, and its client is no service."""
+        """Return True if all services of a flow exist, and its client is external or has a node."""
         known = self._view.committed.services_by_name
         has_client = flow.source == OUTSIDE or flow.source in self._world.hosts
-        return has_client and bool(self._services(flow)) and flow.through in (None, *known)
+        return has_client and bool(self._resolve_services(flow)) and flow.through in (None, *known)
 
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def _start_applications(self) -> None:
         self._world.use_programs(self.servers.start)
 
-    def _new_client(
-        self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
+    def _create_client(
+        self,
+        state: FlowState,
+        entropy: Entropy,
+        on_break: Callable[[BrokenConnection], None] | None,
     ) -> Client:
-        flow, kept = state.flow, None if on_break is None else KeptConnections(on_break)
+        flow, kept = state.flow, None if on_break is None else ConnectionPool(on_break)
         client = SimulatedClient(
             self.servers, entropy, flow.timeout, flow.size, kept, state.reached
         )
-        client.balancer = self._new_balancer(state, entropy)
+        client.balancer = self._create_balancer(state, entropy)
         return client
 
-    def _new_balancer(self, state: FlowState, entropy: Entropy) -> Balancer | None:
+    def _create_balancer(self, state: FlowState, entropy: Entropy) -> Balancer | None:
         flow = state.flow
         if not flow.is_from_outside or flow.balancer == "perfect":
             return None
@@ -210,7 +219,7 @@ class TrafficRunner:
             settings = flow.balancer or CheckingBalancer()
 
             def check(node: str, on_result: Callable[[bool], None]) -> None:
-                assert state.request is not None, "a request has named the node"
+                assert state.request is not None, "expected a request before the first health check"
                 state.client.check(state.request, node, settings.check, on_result)
 
             on_change = partial(self._on_balancer_change, state)
@@ -218,14 +227,14 @@ class TrafficRunner:
         return Balancer(self._world.env, entropy.fork("balancer"), checks)
 
     def _warm_up(self, state: FlowState) -> None:
-        """Attach a client to its networks and start its load balancer, while t = 0 is to come."""
+        """Attach a client to its networks and start its load balancer, repeatedly until t = 0."""
         if not self._has_begun:
             self._world.env.call_in(WARM_UP_PERIOD, self._warm_up, state)
             self._choose_services(state)
-            if (request := self._request(state)) is not None:
-                self._expect(state, request)
+            if (request := self._build_request(state)) is not None:
+                self._register_request(state, request)
 
-    def _expect(self, state: FlowState, request: Request) -> None:
+    def _register_request(self, state: FlowState, request: Request) -> None:
         state.client.expect(request)
 
     def _on_balancer_change(self, state: FlowState, node: str, is_up: bool) -> None:
@@ -235,90 +244,96 @@ class TrafficRunner:
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
-    def _send(self, state: FlowState) -> None:
-        """Send a flow's next request, unless there is no client or has never been a service."""
+    def _send_request(self, state: FlowState) -> None:
+        """Send a flow's next request, unless its client is missing or its service never existed."""
         flow, now = state.flow, self._world.t
-        self._world.env.call_in(flow.rate.interval, self._send, state)
+        self._world.env.call_in(flow.rate.interval, self._send_request, state)
         is_matched = self._choose_services(state) or flow.service is not None
         if state.service is None:
             return
         service = state.service.spec.name
         counts_for = tuple(filter(None, (service if is_matched else None, flow.through)))
-        request = self._request(state)
-        if reason := self._why_unmeasurable(state, request):
+        request = self._build_request(state)
+        if reason := self._explain_unmeasurable(state, request):
             self._view.requests.miss(state.name, counts_for, now, reason)
             return
         if request is None or self.servers.is_full:
-            self._view.requests.skip(state.name, counts_for, now, _why_not_sent(state, request))
+            self._view.requests.skip(
+                state.name, counts_for, now, _explain_unsent_request(state, request)
+            )
             return
         state.sent += 1
         self._sent += 1
         self._view.requests.begin(state.name, counts_for, now)
         state.outages.begin(self._sent, now)
         request = request._replace(is_traced=self._sent == self.traced)
-        sent = Sent(state, self._sent, now, request, service, counts_for)
+        sent = PendingRequest(state, self._sent, now, request, service, counts_for)
         if not is_matched and flow.through is None:
-            self._end(sent, Outcome(error=NO_MATCH, sent=self._world.now))
+            self._finish_request(sent, Outcome(error=NO_MATCH, sent=self._world.now))
         elif flow.via not in BY_PORT and not request.networks:
-            self._end(sent, Outcome(error=NO_NETWORK, sent=self._world.now))
+            self._finish_request(sent, Outcome(error=NO_NETWORK, sent=self._world.now))
         else:
             state.client.send(request, partial(self._on_attempt, sent))
 
-    def _why_unmeasurable(self, state: FlowState, request: Request | None) -> str:
-        """Return why this world can't send a request that a real client would; else empty."""
+    def _explain_unmeasurable(self, state: FlowState, request: Request | None) -> str:
+        """Return the reason why a request can't be measured in this world, or "" if it can."""
         return ""
 
     def _choose_services(self, state: FlowState) -> bool:
-        """Choose the service for the next request, and its proxy; False if `to` selects none."""
-        services = self._services(state.flow)
+        """Choose the target service and proxy of the next request; return False if none matches."""
+        services = self._resolve_services(state.flow)
         if services:
             state.service = services[state.sent % len(services)]
         if proxy := self._view.committed.services_by_name.get(state.flow.through or ""):
             state.proxy = proxy.service
         return bool(services)
 
-    def _services(self, flow: Flow) -> list[Service]:
-        """Return the services that a flow's `to` stands for now."""
+    def _resolve_services(self, flow: Flow) -> list[Service]:
+        """Return the services that currently match a flow's destination (`to`)."""
         known = self._view.committed.services_by_name
         if flow.service is None:
-            names = self._directory.selected(write_target(flow.to))
+            names = self._directory.select_services(serialize_target(flow.to))
         else:
             client = known.get(flow.through or flow.source)
-            networks = None if client is None else _networks(client.service)
-            names = [self._directory.service_named(flow.service, networks)]
+            networks = None if client is None else _get_service_networks(client.service)
+            names = [self._directory.resolve_service_name(flow.service, networks)]
         return [known[name].service for name in names if name in known]
 
-    def _request(self, state: FlowState) -> Request | None:
-        """Return the next request; None while its client doesn't run, or it has no proxy."""
+    def _build_request(self, state: FlowState) -> Request | None:
+        """Build a flow's next request; return None if its client or proxy is unavailable."""
         flow, view = state.flow, self._view
         front = state.service if flow.through is None else state.proxy
         if front is None or state.service is None:
             return None
-        networks, nodes = _networks(front), None
+        networks, nodes = _get_service_networks(front), None
         if flow.source == OUTSIDE:
             nodes = None if flow.entry is None else self._resolver.nodes(flow.entry)
         elif flow.source in self._world.hosts:
-            is_ready = flow.via in BY_PORT or self._attach(flow.source, networks)
+            is_ready = flow.via in BY_PORT or self._attach_client(flow.source, networks)
             nodes = (flow.source,) if is_ready and view.truth.is_up(flow.source) else ()
         elif client := view.committed.services_by_name.get(flow.source):
             # It looks names up on all its networks: another service may have the same alias.
-            own = _networks(client.service)
+            own = _get_service_networks(client.service)
             networks = own if set(own) & set(networks) else ()
-            running = (node for node in view.nodes if view.truth.healthy_on(flow.source, node))
+            running = (
+                node for node in view.nodes if view.truth.count_healthy_on_node(flow.source, node)
+            )
             nodes = tuple(filter(view.truth.is_up, running))
         if flow.source != OUTSIDE and not nodes:
             return None
         name, upstream = front.spec.name, ""
         if flow.through is not None:
-            upstream = write_target(flow.to)
+            upstream = serialize_target(flow.to)
         elif flow.via not in BY_PORT:
             name = flow.service or name
-        state.request = Request(name, flow.via, _port(flow, front), networks, nodes, upstream)
+        state.request = Request(
+            name, flow.via, _get_request_port(flow, front), networks, nodes, upstream
+        )
         return state.request
 
-    def _attach(self, node: str, networks: Sequence[str]) -> bool:
-        """Attach a client on a node to networks; True once it can send."""
-        tables = tables_of(self._world.hosts[node])
+    def _attach_client(self, node: str, networks: Sequence[str]) -> bool:
+        """Attach a client to overlay networks, and return True once it can send requests."""
+        tables = get_routing_tables(self._world.hosts[node])
         if tables is None:
             return False
         known = self._view.committed.networks
@@ -327,14 +342,14 @@ class TrafficRunner:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_attempt(self, sent: Sent, outcome: Outcome) -> None:
+    def _on_attempt(self, sent: PendingRequest, outcome: Outcome) -> None:
         if outcome.error and len(sent.attempts) < sent.state.flow.retries:
             sent.attempts.append(outcome)
             sent.state.client.send(sent.request, partial(self._on_attempt, sent))
         else:
-            self._end(sent, outcome)
+            self._finish_request(sent, outcome)
 
-    def _end(self, sent: Sent, outcome: Outcome) -> None:
+    def _finish_request(self, sent: PendingRequest, outcome: Outcome) -> None:
         """Count a request with the outcome of its last attempt."""
         state = sent.state
         sent.attempts.append(outcome)
@@ -353,7 +368,7 @@ class TrafficRunner:
         if sent.request.is_traced:
             self.traced = 0
             for attempt in sent.attempts:
-                self._observe_call(sent.number, attempt, 0)
+                self._record_traced_call(sent.number, attempt, 0)
         if outcome.error or sent.request.is_traced:
             self._world.observe(
                 outcome.entry,
@@ -362,14 +377,14 @@ class TrafficRunner:
                 flow=state.name,
                 service=sent.service,
                 via=state.flow.via,
-                **_route_fields(outcome),
-                **(failure_fields(outcome) if outcome.error else {}),
+                **_build_route_fields(outcome),
+                **(build_failure_fields(outcome) if outcome.error else {}),
                 duration=latency / SECOND,
                 attempts=len(sent.attempts),
             )
 
-    def _observe_call(self, request: int, outcome: Outcome, depth: int) -> None:
-        """Record an attempt of a traced request, or one of its calls, and the calls it caused."""
+    def _record_traced_call(self, request: int, outcome: Outcome, depth: int) -> None:
+        """Record a traced request attempt or downstream call, with all of its nested calls."""
         self._world.observe(
             outcome.entry,
             "request.call",
@@ -377,22 +392,22 @@ class TrafficRunner:
             depth=depth,
             caller=outcome.caller or None,
             callee=outcome.callee or None,
-            **_route_fields(outcome),
+            **_build_route_fields(outcome),
             answerer=outcome.task or None,
             cause=outcome.cause or None,
             sent=(outcome.sent - self._world.origin) / SECOND,
             duration=outcome.latency / SECOND,
         )
         for call in outcome.calls:
-            self._observe_call(request, call, depth + 1)
+            self._record_traced_call(request, call, depth + 1)
 
-    def _on_break(self, state: FlowState, broken: Break) -> None:
-        assert state.service is not None, "a request has opened the connection"
+    def _on_connection_broken(self, state: FlowState, broken: BrokenConnection) -> None:
+        assert state.service is not None, "a connection broke before any request was sent"
         state.broken += 1
         flow = state.flow
         service = broken.service if flow.service is None else state.service.spec.name
         counts_for = (service,) if flow.through is None else (state.service.spec.name, flow.through)
-        self._view.requests.add_break(state.name, counts_for, self._world.t)
+        self._view.requests.record_broken_connection(state.name, counts_for, self._world.t)
         self._world.observe(
             broken.entry,
             "connection.broken",
@@ -403,15 +418,15 @@ class TrafficRunner:
         )
 
 
-def _why_not_sent(state: FlowState, request: Request | None) -> str:
+def _explain_unsent_request(state: FlowState, request: Request | None) -> str:
     if request is not None:
-        return f"{MOST_EXCHANGES:,} requests and calls were open, which is all that is simulated"
+        return f"the simulator's limit of {MAX_OPEN_EXCHANGES:,} concurrent requests was reached"
     if state.flow.through is not None and state.proxy is None:
-        return f"its proxy {state.flow.through} didn't exist"
-    return f"its client {state.flow.source} didn't run"
+        return f"the flow's proxy {state.flow.through} didn't exist"
+    return f"the flow's client {state.flow.source} wasn't running"
 
 
-def _route_fields(outcome: Outcome) -> dict[str, Field]:
+def _build_route_fields(outcome: Outcome) -> dict[str, Field]:
     route = outcome.route
     return {
         "name": route.name or None,
@@ -423,20 +438,20 @@ def _route_fields(outcome: Outcome) -> dict[str, Field]:
     }
 
 
-def _networks(service: Service) -> tuple[str, ...]:
+def _get_service_networks(service: Service) -> tuple[str, ...]:
     return tuple(network.target for network in service.spec.task.networks)
 
 
-def container_port(service: Service) -> int:
-    """Return the port on which a service's containers are taken to listen."""
+def infer_container_port(service: Service) -> int:
+    """Return the port on which a service's containers are assumed to listen."""
     ports = () if service.endpoint is None else service.endpoint.ports
     return ports[0].target if ports else HTTP_PORT
 
 
-def _port(flow: Flow, service: Service) -> int:
+def _get_request_port(flow: Flow, service: Service) -> int:
     """Return the port of a flow's requests; 0 if the service doesn't publish it."""
     if flow.via not in BY_PORT:
-        return flow.port or container_port(service)
+        return flow.port or infer_container_port(service)
     ports = () if service.endpoint is None else service.endpoint.ports
     published = [port.published or port.target for port in ports if port.mode == flow.via]
     if flow.port is None:

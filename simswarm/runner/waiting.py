@@ -1,11 +1,15 @@
-"""Waits for a swarm to be ready: limits the time for that, and says what is missing then."""
+"""Defines when a swarm is ready, computes timeouts for waiting, and explains why it isn't ready."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 
-from simswarm.runner.state.readiness import stale_tables, unknown_member, unready_services
-from simswarm.runner.state.shortages import shortages
+from simswarm.runner.state.readiness import (
+    describe_missed_join,
+    describe_stale_tables,
+    find_unready_services,
+)
+from simswarm.runner.state.shortages import find_shortages
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -15,25 +19,27 @@ from simswarm.worlds.sim.world import World
 
 POLL_INTERVAL: Duration = 100 * MILLISECOND
 PATIENCE: Duration = 5 * 60 * SECOND
-"""The time allowed beyond that which images and services are known to need. It covers elections,
-gossip, and tasks that fail until another service is up."""
+"""The slack added to the known startup time of services when computing a timeout.
+
+It covers elections, gossip, and tasks that fail until another service is up.
+"""
 GOSSIP_PATIENCE: Duration = 90 * SECOND
-"""Every node has exchanged its state and its tables once in this time."""
+"""The timeout for gossip to settle. Every node syncs its state and tables once in this time."""
 
 
 def wait_for_gossip(
     world: World, view: ClusterView, on_wait: Callable[[], None] | None
 ) -> str | None:
-    """Run a new swarm until its nodes know each other.
+    """Advance a newly formed swarm until all nodes have discovered each other through gossip.
 
     Simulated nodes all join within milliseconds, so some miss each other's first gossip. Requests
     would fail until the first sync, which is long past when a real swarm gets its first stack.
 
     Returns:
-        What a node still doesn't know after `GOSSIP_PATIENCE`, or None if gossip has settled.
+        None if gossip has settled, or a description of the stale state after `GOSSIP_PATIENCE`.
     """
     limit = world.now + GOSSIP_PATIENCE
-    while unknown := unknown_member(view) or stale_tables(view):
+    while unknown := describe_missed_join(view) or describe_stale_tables(view):
         if world.now >= limit:
             return unknown
         if on_wait is not None:
@@ -42,51 +48,55 @@ def wait_for_gossip(
     return None
 
 
-def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
-    """Return the time by which services must be ready, even if each has to wait for all others."""
-    return PATIENCE + sum(time_to_start(world, service) for service in services)
+def compute_time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
+    """Return a timeout for services to become ready that allows them to start sequentially."""
+    return PATIENCE + sum(estimate_restart_time(world, service) for service in services)
 
 
-def time_to_start(world: World, service: ServiceSpec) -> Duration:
-    """Return the time that a service is known to need to stop, and to be ready again."""
+def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
+    """Estimate the maximum time that a service needs to stop and become ready again."""
     task, mode = service.task, service.mode
     program = task.container.command + task.container.args
-    name = world.registry.image_of(task.container.image).name
-    image = world.images.of_service(service.name, name, program)
+    name = world.registry.resolve_image(task.container.image).name
+    image = world.images.get_service_behaviour(service.name, name, program)
     steps = image.pull, image.create, image.start
-    total = sum(map(longest, steps)) + max(longest(image.listen), longest(image.healthy))
+    total = sum(map(get_duration_upper_bound, steps)) + max(
+        get_duration_upper_bound(image.listen), get_duration_upper_bound(image.healthy)
+    )
     if task.container.health is not None:
         total += task.container.health.interval or CHECK_INTERVAL
     if task.restart is not None:
         total += task.restart.delay or 0
     if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):
-        total += longest(image.exit.after)
+        total += get_duration_upper_bound(image.exit.after)
     total += task.container.stop_grace or 0
     if isinstance(mode, ReplicatedJob):
         total *= -(-mode.total_completions // max(1, mode.max_concurrent))
     return total
 
 
-def longest(time: object) -> Duration:
-    """Return the upper end of a distribution; 0 for a step that fails or never happens."""
+def get_duration_upper_bound(time: object) -> Duration:
+    """Return the upper bound of a duration distribution; 0 if the step fails or never happens."""
     match time:
         case Fixed(end) | Uniform(high=end) | Quantiles(p99=end):
             return end
     return 0
 
 
-def is_ready(view: ClusterView, excused: Collection[str] = ()) -> bool:
-    """True if there is a leader, the nodes are ready, and all tasks run and listen, except for
-    those of the `excused` services."""
-    return view.is_cluster_ready() and all(name in excused for name in unready_services(view))
+def is_ready(view: ClusterView, exempt: Collection[str] = ()) -> bool:
+    """Return True if there is a leader, all nodes are ready, and all tasks are serving.
+
+    Tasks of the `exempt` services are ignored.
+    """
+    return view.is_cluster_ready() and all(name in exempt for name in find_unready_services(view))
 
 
-def unready_reason(world: World, view: ClusterView) -> str:
-    """Say why `is_ready` is false, with the reason of a task for each service; else empty."""
-    short = shortages(view, world.trace)
+def explain_unready(world: World, view: ClusterView) -> str:
+    """Explain why the swarm or its services aren't ready; return an empty string if they are."""
+    short = find_shortages(view, world.trace)
     parts = [
         ": ".join(short[name]) if name in short else words
-        for name, words in unready_services(view).items()
+        for name, words in find_unready_services(view).items()
     ]
     if not parts and not view.is_cluster_ready():
         return "a node is not ready" if view.has_working_leader() else "there is no leader"

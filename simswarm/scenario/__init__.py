@@ -1,6 +1,7 @@
-"""The format of scenario files: from text to a `Scenario`, or to a list of all errors.
+"""Parses and validates scenario files, producing a `Scenario` or a list of all errors.
 
-`model` has every key, event and expectation that a file can have, and `grammar` their values.
-`loading` reads a file with its stacks, checks references and reports doubtful content; `text` helps
-with files, settings and messages. Not here: what an event or expectation does (`runner`).
+`model` defines every key, event and expectation that a file can contain, and `grammar` parses their
+values. `loading` reads a file together with its stacks, checks references and reports warnings.
+`text` handles file access, `--set` paths and error messages. Events and expectations are executed
+by the `runner` package.
 """

@@ -1,114 +1,70 @@
-"""Names what is assumed about a scenario's cluster.
-
-Not here: choosing labels, host names and so on for a scenario without `cluster`
-(`loading/assume.py`).
-"""
+"""Represents and formats assumptions: values that simswarm chose because a scenario omits them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Any
+import re
+from collections.abc import Iterable
 
-from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
-from simswarm.files.yamltext import Document
-from simswarm.scenario.grammar.quantities import write_cpus
-from simswarm.scenario.guesses import Guess
-from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
-from simswarm.scenario.text.settings import assign
-from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.base.values import Value
+
+MAX_SUBJECTS = 6
+"""The maximum number of additional images, services, flows or nodes named in one line of the
+assumptions report.
+"""
+_TEXT = re.compile(
+    r"""(?P<path>images\["(?P<image>[^"]*)"\]
+                |(?P<section>applications|traffic|cluster\.nodes)\.(?P<name>[^.=]+))
+        (?P<setting>\.[^=]+=.*)""",
+    re.VERBOSE | re.DOTALL,
+)
 
 
-def cluster_guesses(scenario: Scenario) -> tuple[Guess, ...]:
-    """Return the values of `cluster` and the durations of jobs that the scenario doesn't state.
+class Assumption(Value, frozen=True):
+    """A value that simswarm assumed, and that the user should confirm or correct."""
 
-    These are what was made up for a scenario without `cluster`, the default size of nodes if a
-    service reserves resources, and the default boot time if a machine is switched on again.
+    key: str
+    """The path of the setting, in `--set` syntax: `applications.web.calls`."""
+    value: str
+    """The assumed value, in YAML syntax: `[db]`."""
+    reason: str = ""
+    """The evidence for the value, if any: `DB_HOST=db`."""
+
+    def __str__(self) -> str:
+        return f"{self.key}={self.value}" + (f" ({self.reason})" if self.reason else "")
+
+    @property
+    def field(self) -> str:
+        """The last segment of the key: `calls`."""
+        return self.key.rpartition(".")[2]
+
+
+def merge_assumption_lines(assumptions: Iterable[str]) -> list[str]:
+    """Merge formatted assumptions into as few lines as possible.
+
+    Assumptions about the same image, service, flow or node share a line, unless they have a reason.
+    Other subjects with identical assumptions are listed by name: `images["a"].listen=2s, .pull=2s;
+    also for b, c`.
     """
-    made_up = (Guess(one.key, one.value, one.reason) for one in scenario.assumed)
-    return (*made_up, *_size(scenario), *_boot(scenario))
+    settings: dict[tuple[str, str, str, str], list[str]] = {}
+    for text in dict.fromkeys(assumptions):
+        if parsed := _TEXT.fullmatch(text):
+            setting, name = parsed["setting"], parsed["image"] or parsed["name"]
+            separate_line = setting if setting.endswith(")") else ""
+            subject = parsed["section"] or "images", parsed["path"], name, separate_line
+            settings.setdefault(subject, []).append(setting)
+        else:
+            settings["", "", "", text] = [text]
+    subjects_by_settings: dict[tuple[str, str], list[tuple[str, str]]] = {}
+    for (section, path, name, _), subject_settings in settings.items():
+        subjects_by_settings.setdefault((section, ", ".join(subject_settings)), []).append(
+            (path, name)
+        )
+    return [
+        path + text + _format_other_subjects([name for _, name in others])
+        for (_, text), [(path, _), *others] in subjects_by_settings.items()
+    ]
 
 
-def assumed_settings(scenario: Scenario) -> dict[str, Any]:
-    """Return `cluster_guesses` as the data of a scenario file: `{"cluster": …, "images": …}`.
-
-    A key is missing if nothing below it is guessed.
-    """
-    data: dict[str, Any] = {}
-    for guess in cluster_guesses(scenario):
-        data, _ = assign(data, guess.key, Document(guess.value, guess.key).data)
-    return data
-
-
-def _is_unwritten(scenario: Scenario, key: str) -> bool:
-    """True if any node gets the default for this key of `cluster.node`."""
-    cluster = scenario.cluster
-    joining = (event.join.node for event in scenario.events if event.join is not None)
-    return getattr(cluster.node, key) is None and any(
-        getattr(cluster.nodes.get(name), key, None) is None
-        for name in (*cluster.manager_names, *cluster.worker_names, *joining)
-    )
-
-
-def _size(scenario: Scenario) -> Iterator[Guess]:
-    reserved = list(_reservations(scenario))
-    defaults = {"cpus": write_cpus(DEFAULT_CPUS), "memory": f"{DEFAULT_MEMORY >> 30}g"}
-    for key, value in defaults.items():
-        service = next((name for name, keys in reserved if key in keys), None)
-        if service is not None and _is_unwritten(scenario, key):
-            yield Guess(f"cluster.node.{key}", value, f"{service} reserves {key}")
-        elif key == "cpus" and _limits_cpus(scenario) and _is_unwritten(scenario, key):
-            yield Guess("cluster.node.cpus", value, "an engine refuses a limit above it")
-
-
-def _limits_cpus(scenario: Scenario) -> bool:
-    """True if a service is limited to more CPUs than a node has by default."""
-    specs = [spec for stack in scenario.all_stacks for spec in stack.services]
-    limits = [spec.task.limits.nano_cpus for spec in specs]
-    for event in scenario.events:
-        match event.action:
-            case actions.Update(limits=wanted) if wanted is not None:
-                limits.append(wanted.cpus or 0)
-            case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
-                limits.append(spec.task.limits.nano_cpus)
-            case actions.Docker(parsed=(_, UpdateCommand(change=change))):
-                limit = change.settings.get("task.limits.nano_cpus")
-                limits.append(limit if isinstance(limit, int) else 0)
-    return max(limits, default=0) > DEFAULT_CPUS
-
-
-def _reservations(scenario: Scenario) -> Iterator[tuple[str, list[str]]]:
-    """Yield the names of services with the resources that they reserve, at the start or later."""
-
-    def of(spec: ServiceSpec) -> tuple[str, list[str]]:
-        wanted = spec.task.reservations
-        amounts = {"cpus": wanted.nano_cpus, "memory": wanted.memory_bytes}
-        return spec.name or "a service", [key for key, amount in amounts.items() if amount]
-
-    yield from (of(spec) for stack in scenario.all_stacks for spec in stack.services)
-    for event in scenario.events:
-        match event.action:
-            case actions.Update(service=name, reservations=wanted) if wanted is not None:
-                yield name, [key for key, amount in wanted if amount]
-            case actions.Docker(command=line) if "--reserve-" in line:
-                flags = {"cpus": "--reserve-cpu", "memory": "--reserve-memory"}
-                yield "a service", [key for key, flag in flags.items() if flag in line]
-
-
-def _boot(scenario: Scenario) -> Iterator[Guess]:
-    if _reboots(scenario) and _is_unwritten(scenario, "boot"):
-        yield Guess("cluster.node.boot", format_duration(DEFAULT_BOOT))
-
-
-def _reboots(scenario: Scenario) -> bool:
-    """True if a machine may go down and be switched on again."""
-    verbs = {event.verb for event in scenario.events}
-    nemesis = scenario.nemesis
-    if "patch" in verbs or (nemesis is not None and "crash" in nemesis.pick):
-        return True
-    return any(
-        event.crash.stops_machine and ("restart" in verbs or event.undo_after is not None)
-        for event in scenario.events
-        if event.crash is not None
-    )
+def _format_other_subjects(names: list[str]) -> str:
+    more = f" and {len(names) - MAX_SUBJECTS} more" if len(names) > MAX_SUBJECTS else ""
+    return f"; also for {', '.join(names[:MAX_SUBJECTS])}{more}" if names else ""

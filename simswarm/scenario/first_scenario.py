@@ -1,10 +1,10 @@
-"""Writes a first scenario for a user's stack, with every assumption spelled out.
+"""Generates a starter scenario for a user's stack, with every assumption written explicitly.
 
 Invariants:
-    I1. The text holds no value of a variable. What would show one is left out, and is then guessed
-        when the scenario runs.
+    I1. The generated text never contains the value of a variable. Settings that would reveal a
+        value are omitted, and are assumed when the scenario runs.
 
-Not here: finding the stack file and writing the result (`cli/init.py`).
+`cli/init.py` finds the stack file and saves the result.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from typing import Any, NamedTuple
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario import proxies
-from simswarm.scenario.assumptions import assumed_settings
-from simswarm.scenario.grammar.durations import write_distribution
-from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.load import Settings, default_name, load_scenario
-from simswarm.scenario.loading.write import as_file, flow, scalar
+from simswarm.scenario.cluster_assumptions import assumed_settings
+from simswarm.scenario.grammar.durations import serialize_distribution
+from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.loading.load import Settings, derive_default_name, load_scenario
+from simswarm.scenario.loading.write import format_flow_style, format_scalar, format_scenario_data
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import TAKES
 from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.services import KnownService, Services
-from simswarm.swarm.base.printable import printable_inline
+from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.image_names import is_same_image
 from simswarm.swarm.model.specs import Replicated
@@ -38,40 +38,45 @@ _WINDOW = "outage..outage + 2m"
 
 
 class FirstScenario(NamedTuple):
-    """A scenario in which a node of the user's stack loses power."""
+    """A generated starter scenario, in which a node that runs the user's stack loses power."""
 
     text: str
     settings: tuple[str, ...]
-    """The values for `--set` that a run needs, because the text can't hold them."""
+    """The `--set` arguments needed to run the scenario, for values that can't be stored in its
+    YAML.
+    """
 
 
-def first_scenario(
+def generate_first_scenario(
     stack: Sequence[Path], variables: Settings, paths: Mapping[str, str | list[str]]
 ) -> FirstScenario:
-    """Return a scenario for a stack.
+    """Generate a starter scenario for a stack.
 
     Args:
         stack: The stack's files, which are merged.
-        variables: The settings of `env` that it is read with.
-        paths: The keys `stack` and `env_file` as the text should have them.
+        variables: The `env` settings used to read the stack.
+        paths: The values to write for the keys `stack` and `env_file`.
 
     Raises:
-        ScenarioErrors: a file can't be read, or docker refuses it.
+        ScenarioErrors: A file can't be read, or docker refuses the stack.
     """
-    source = as_file({"simswarm": 1, "stack": [str(file) for file in stack]})
+    source = format_scenario_data({"simswarm": 1, "stack": [str(file) for file in stack]})
     try:
         scenario = load_scenario(source, variables)
     except ScenarioErrors:
         scenario = load_scenario(source, {**variables, "cluster.client": NEWEST_CLIENT})
-    writer, head = _Writer(scenario), {"name": default_name(str(stack[0])), **paths}
+    writer, head = (
+        _StarterScenarioWriter(scenario),
+        {"name": derive_default_name(str(stack[0])), **paths},
+    )
     sections = (
-        writer.head(head),
-        writer.cluster(),
-        writer.images(),
-        writer.applications(),
-        writer.traffic(),
-        writer.events(),
-        writer.expectations(),
+        writer.format_header(head),
+        writer.format_cluster(),
+        writer.format_images(),
+        writer.format_applications(),
+        writer.format_traffic(),
+        writer.format_events(),
+        writer.format_expectations(),
     )
     texts = ("".join(f"{line}\n" for line in section) for section in sections)
     client = scenario.cluster.client
@@ -79,59 +84,67 @@ def first_scenario(
     return FirstScenario("\n".join(filter(None, texts)), settings)
 
 
-def _line(text: str, comment: str = "") -> str:
-    return f"{text:<{_COMMENT_COLUMN - 2}}  # {printable_inline(comment)}" if comment else text
+def _format_line(text: str, comment: str = "") -> str:
+    return (
+        f"{text:<{_COMMENT_COLUMN - 2}}  # {escape_for_single_line(comment)}" if comment else text
+    )
 
 
-def ways_in(services: Services) -> Iterator[dict[str, Any]]:
-    """Yield a flow for each service that customers can reach, by its own port or by a proxy."""
+def list_entry_flows(services: Services) -> Iterator[dict[str, Any]]:
+    """Yield a flow for each service that clients can reach, on its own port or through a proxy."""
     for service in services:
         ports = [port for port in service.ports if port.protocol == "tcp"]
         if not ports or service.is_job or service.spec.mode == Replicated(0):
             continue
         via = {} if any(port.mode == "ingress" for port in ports) else {"via": "host"}
-        routed = [one for one in services if proxies.routing_label(service, one)]
-        for one in routed:
-            name = f"{one.name}-through-{service.name}"
-            yield {"name": name, "to": one.name, "through": service.name, **via, "rate": "5/s"}
+        routed = [backend for backend in services if proxies.find_routing_label(service, backend)]
+        for backend in routed:
+            name = f"{backend.name}-through-{service.name}"
+            yield {"name": name, "to": backend.name, "through": service.name, **via, "rate": "5/s"}
         if not routed:
             yield {"name": service.name, "to": service.name, **via, "rate": "5/s"}
 
 
-class _Writer:
-    """Yields the lines of each section."""
+class _StarterScenarioWriter:
+    """Generator of the YAML lines for each section of the starter scenario."""
 
     def __init__(self, scenario: Scenario) -> None:
         self._scenario, self._services = scenario, Services(scenario)
-        self._flows = list(ways_in(self._services))
+        self._flows = list(list_entry_flows(self._services))
         traffic = tuple(map(Flow.model_validate, self._flows))
-        self._inferred = infer(scenario.model_copy(update={"traffic": traffic}))
-        self._guesses = {one.key: one for one in (*self._inferred.guesses, *self._inferred.advice)}
+        self._inferred = infer_applications(scenario.model_copy(update={"traffic": traffic}))
+        self._assumptions = {
+            assumption.key: assumption
+            for assumption in (*self._inferred.assumptions, *self._inferred.advice)
+        }
         self._assumed = assumed_settings(scenario)
         used = {name for stack in scenario.stack for name in stack.variables}
-        self._values = [one for name, one in scenario.variables.items() if name in used and one]
+        self._values = [
+            value for name, value in scenario.variables.items() if name in used and value
+        ]
         self.has_cluster = not any(
-            self._shows_variable(f"{one.key} {one.value}") for one in scenario.assumed
+            self._contains_variable_value(f"{assumption.key} {assumption.value}")
+            for assumption in scenario.assumed
         )
-        """False if the text leaves out `cluster`, so that a run assumes what the stack needs."""
+        """False if the text omits `cluster`, so that a run assumes the settings the stack needs."""
 
-    def _shows_variable(self, text: str) -> bool:
+    def _contains_variable_value(self, text: str) -> bool:
         return any(
             re.search(rf"(?<![A-Za-z0-9]){re.escape(value)}(?![A-Za-z0-9])", text)
             for value in self._values
         )
 
-    def head(self, keys: Mapping[str, Any]) -> Iterator[str]:
-        yield "# Everything here but the stack is a guess. Correct it: the verdict depends on it."
+    def format_header(self, keys: Mapping[str, Any]) -> Iterator[str]:
+        yield "# Everything but the stack is an assumption. Review it: the verdict depends on it."
         yield "simswarm: 1"
-        yield from (f"{key}: {flow(value)}" for key, value in keys.items())
+        yield from (f"{key}: {format_flow_style(value)}" for key, value in keys.items())
         yield "title: A node loses power for a minute"
-        yield _line("begin: converged", "time 0 is when every task listens")
+        yield _format_line("begin: converged", "time 0 is when every task listens")
 
-    def cluster(self) -> Iterator[str]:
+    def format_cluster(self) -> Iterator[str]:
         cluster, assumed = self._scenario.cluster, dict(self._assumed.get("cluster", {}))
         if not self.has_cluster:
-            yield "# What the stack needs from its cluster depends on variables: runs assume it."
+            yield "# The stack's cluster requirements depend on variables, so runs infer them."
             if cluster.client:
                 yield f"# Older clients refuse the stack: add --set cluster.client={cluster.client}"
             return
@@ -142,106 +155,143 @@ class _Writer:
         yield "cluster:"
         for role in ("managers", "workers"):
             comment = "enough to place every task" if assumed.pop(role, None) else ""
-            yield _line(f"  {role}: {getattr(cluster, role)}", comment)
+            yield _format_line(f"  {role}: {getattr(cluster, role)}", comment)
         if (cpus, memory) != (DEFAULT_CPUS, DEFAULT_MEMORY):
             yield "  # large enough for the stack's reservations and limits"
-        yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
-        yield _line(
+        yield _format_line(
+            f"  node: {format_flow_style(node)}", "of each node; boot: time until dockerd responds"
+        )
+        yield _format_line(
             f"  network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"
         )
         if cluster.client:
-            yield _line(f"  client: {scalar(cluster.client)}", "older clients refuse the stack")
-        guesses = self._scenario.assumed
+            yield _format_line(
+                f"  client: {format_scalar(cluster.client)}", "older clients refuse the stack"
+            )
+        assumptions = self._scenario.assumed
         for key, value in assumed.items():
-            reasons = (one.reason for one in guesses if one.key.startswith(f"cluster.{key}"))
+            reasons = (
+                assumption.reason
+                for assumption in assumptions
+                if assumption.key.startswith(f"cluster.{key}")
+            )
             for reason in dict.fromkeys(reasons):
-                if reason and not self._shows_variable(reason):
-                    yield f"  # {printable_inline(reason)}"
-            yield f"  {key}: {flow(value)}"
+                if reason and not self._contains_variable_value(reason):
+                    yield f"  # {escape_for_single_line(reason)}"
+            yield f"  {key}: {format_flow_style(value)}"
 
-    def images(self) -> Iterator[str]:
-        server = {"listen": write_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}
+    def format_images(self) -> Iterator[str]:
+        server = {"listen": serialize_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}
         default = self._scenario.image("")
-        times = {key: write_distribution(one) for key, one in default if key in ("pull", "start")}
+        times = {
+            key: serialize_distribution(duration)
+            for key, duration in default
+            if key in ("pull", "start")
+        }
         entries: dict[str, dict[str, Any]] = {}
         hidden = []
         for service in self._services:
             image = service.spec.task.container.image
-            if self._shows_variable(image):
+            if self._contains_variable_value(image):
                 hidden.append(service.name)
             else:
                 image = next((entry for entry in entries if is_same_image(entry, image)), image)
                 entries.setdefault(image, dict(times)).update({} if service.is_job else server)
                 entries[image].update(self._assumed.get("images", {}).get(image, {}))
-        yield "# listen: the time until it accepts connections; `never` if it is no server."
+        yield "# listen: the time until it accepts connections; `never` if it is not a server."
         yield "# sigterm: `drop` its open requests, `finish` them, or `ignore` the signal."
         if hidden:
-            yield f"# Left out, because variables name them: the images of {', '.join(hidden)}."
+            yield f"# The images of {', '.join(hidden)} are omitted: their names use variables."
         yield "images:" if entries else "images: {}"
-        yield from (f"  {scalar(image)}: {flow(keys)}" for image, keys in entries.items())
+        yield from (
+            f"  {format_scalar(image)}: {format_flow_style(keys)}"
+            for image, keys in entries.items()
+        )
 
-    def applications(self) -> Iterator[str]:
+    def format_applications(self) -> Iterator[str]:
         servers = [service for service in self._services if not service.is_job]
         if servers:
             yield "# calls: a request fails if one of these fails. Add those that the stack doesn't"
-            yield "# show. takes: its own time for a request. Other keys: needs, capacity, retries."
+            yield "# show. takes: processing time per request. Also: needs, capacity, retries."
             yield "applications:"
         for service in servers:
-            yield f"  {scalar(service.name)}:"
-            is_proxy = any(one.through == service.name for one in self._inferred.flows)
+            yield f"  {format_scalar(service.name)}:"
+            is_proxy = any(
+                traffic_flow.through == service.name for traffic_flow in self._inferred.flows
+            )
             for key in ("calls", "resolve", "state"):
-                if guess := self._guesses.get(f"applications.{service.name}.{key}"):
-                    reason = "" if self._shows_variable(guess.reason) else guess.reason
-                    yield _line(f"    {key}: {self._value(service, key, guess.value)}", reason)
+                if assumption := self._assumptions.get(f"applications.{service.name}.{key}"):
+                    reason = (
+                        ""
+                        if self._contains_variable_value(assumption.reason)
+                        else assumption.reason
+                    )
+                    yield _format_line(
+                        f"    {key}: {self._format_value(service, key, assumption.value)}", reason
+                    )
                 elif key == "calls" and not is_proxy:
-                    yield _line("    calls: []", "none found")
-            yield f"    takes: {write_distribution(TAKES)}"
+                    yield _format_line("    calls: []", "none found")
+            yield f"    takes: {serialize_distribution(TAKES)}"
 
-    def _value(self, service: KnownService, key: str, text: str) -> str:
+    def _format_value(self, service: KnownService, key: str, text: str) -> str:
         calls = self._inferred.applications[service.name].calls or ()
-        return flow([one.to or {"any_of": one.any_of} for one in calls]) if key == "calls" else text
+        return (
+            format_flow_style([call.to or {"any_of": call.any_of} for call in calls])
+            if key == "calls"
+            else text
+        )
 
-    def traffic(self) -> Iterator[str]:
+    def format_traffic(self) -> Iterator[str]:
         if not self._flows:
             yield "# No service publishes a port. For requests from inside the swarm, add:"
             yield "# traffic: [{to: SERVICE, via: vip, rate: 5/s}]"
             return
-        yield "# balancer: it drops a node after so many failed checks. `dns` never drops one."
+        yield "# balancer: drops a node after this many failed checks. `dns` never drops one."
         yield "traffic:"
-        for one in self._flows:
-            yield f"  - {flow({**one, 'balancer': CheckingBalancer().model_dump()})}"
+        for flow_settings in self._flows:
+            balanced_flow = {**flow_settings, "balancer": CheckingBalancer().model_dump()}
+            yield f"  - {format_flow_style(balanced_flow)}"
 
-    def _with_data(self) -> Sequence[KnownService]:
+    def _list_stateful_services(self) -> Sequence[KnownService]:
         return [
             service
             for service in self._services
-            if f"applications.{service.name}.state" in self._guesses
+            if f"applications.{service.name}.state" in self._assumptions
             and isinstance(mode := service.spec.mode, Replicated)
             and mode.replicas
         ]
 
-    def events(self) -> Iterator[str]:
+    def format_events(self) -> Iterator[str]:
         called = [
             callee
             for name, application in self._inferred.applications.items()
             for call in application.calls or ()
             for host in call.names
-            for callee in self._services.resolved(host, self._services.by_name[name])
+            for callee in self._services.resolve_from_caller(host, self._services.by_name[name])
         ]
-        asked = [self._services.by_name[one["to"]] for one in self._flows]
-        with_data = self._with_data()
+        flow_services = [self._services.by_name[settings["to"]] for settings in self._flows]
+        with_data = self._list_stateful_services()
         # the likeliest weak spot first: a database that another service needs
-        candidates = [*(one for one in called if one in with_data), *asked, *self._services]
-        running = (one for one in candidates if not one.is_job and one.spec.mode != Replicated(0))
-        victim = next((f"random(running({one.name}))" for one in running), "w1")
+        candidates = [
+            *(service for service in called if service in with_data),
+            *flow_services,
+            *self._services,
+        ]
+        running = (
+            candidate
+            for candidate in candidates
+            if not candidate.is_job and candidate.spec.mode != Replicated(0)
+        )
+        victim = next((f"random(running({service.name}))" for service in running), "w1")
         yield "events:"
-        yield f"  - {flow({'id': 'outage', 'at': '10s', 'crash': victim, 'for': '1m'})}"
+        outage = {"id": "outage", "at": "10s", "crash": victim, "for": "1m"}
+        yield f"  - {format_flow_style(outage)}"
 
-    def expectations(self) -> Iterator[str]:
+    def format_expectations(self) -> Iterator[str]:
         yield "expect:"
-        for one in self._flows:
-            limit = {"flow": one["name"], "failed_requests": "5%", "during": _WINDOW}
-            yield f"  - availability: {flow(limit)}"
-        for service in self._with_data():
-            yield f"  - data_kept: {flow({'service': service.name})}"
+        for flow_settings in self._flows:
+            limit = {"flow": flow_settings["name"], "failed_requests": "5%", "during": _WINDOW}
+            yield f"  - availability: {format_flow_style(limit)}"
+        for service in self._list_stateful_services():
+            yield f"  - data_kept: {format_flow_style({'service': service.name})}"
         yield "  - converged: {after: outage, within: 3m}"

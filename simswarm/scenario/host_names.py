@@ -1,9 +1,9 @@
-"""Finds the words that a container's variables and command use as host names.
+"""Finds host names in a container's environment variables and command line.
 
     DB_HOST=db    postgres://app@db:5432/shop    --backend=api:80    -h db    tasks.zk
 
-A word counts if its form shows that it is a host (a URL, a port, `tasks.`), or if the name of its
-variable or flag does. So `POSTGRES_USER=postgres` and `command: worker` name no host.
+A word is treated as a host name if its syntax indicates one (a URL, a port, `tasks.`), or if the
+name of its variable or flag does. `POSTGRES_USER=postgres` and `command: worker` contain no host.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ _HOST_KEY = re.compile(
     r"|(^|_)HOSTS?_|^(H|DB|DATABASE|CACHE|API)$"
 )
 """Names of variables and flags whose value is a host."""
-_OTHER_KEY = re.compile(
+_NON_HOST_KEY = re.compile(
     r"(^|_)(ALLOW(ED)?|TRUSTED|WHITELIST|CORS|ORIGINS|NO_PROXY|VIRTUAL|LETSENCRYPT|PUBLIC"
     r"|ADVERTISED?|LISTEN(ERS?)?|BIND)(_|$)"
     r"|(USER(NAME)?|PASSW(OR)?D|(?<!PROXY_)PASS|SECRET|TOKEN|IMAGE|VERSION|(^|_)TAG)$"
     r"|^(APP|DD|LOG|OTEL)_SERVICE$"
 )
-"""Names whose value is never something that the container calls, whatever it looks like."""
-_EACH_KEY = re.compile(r"SHARD|WAIT")
-"""Names of lists in which no host can replace another."""
+"""Names of variables and flags whose value is never a host that the container calls."""
+_ALL_REQUIRED_KEY = re.compile(r"SHARD|WAIT")
+"""Matches the names of variables that list hosts which are all required, such as shards."""
 _CREDENTIALS = re.compile(r"(?<=://)[^/\s]*@")
 _WORDS = re.compile(r"""[^\s;"'`&|()\[\]{}]+""")
 _SETTING = re.compile(r"-*([\w.-]+)=(.*)")
@@ -39,16 +39,16 @@ _ADDRESS = re.compile(
     r"(?P<host>[A-Za-z0-9][\w.-]*)(?P<port>:[0-9]{1,5})?(?P<rest>[/?:].*)?"
 )
 _LOWEST_PORT = 80
-"""A smaller number after an unexplained name is more likely a tag: `redis:7`."""
-_LONGEST = 4096
-"""Longer words are data, such as certificates."""
+"""The lowest plausible port; a smaller number is more likely an image tag, as in `redis:7`."""
+_MAX_WORD_LENGTH = 4096
+"""The maximum length of a word to examine; longer words are data, such as certificates."""
 _FINGERPRINT = f"[0-9a-f]{{{FINGERPRINT_LENGTH}}}"
 _ENCODED_LIST = re.compile(f"(?<={_FINGERPRINT})-host-({_FINGERPRINT}(?:-or-{_FINGERPRINT})*)")
 _CONNECTION_STRING = re.compile(r"://|@tcp\(|(?i:password|pwd)=")
 
 
 class Mention(NamedTuple):
-    """A host name in a variable or a command."""
+    """An occurrence of a host name in an environment variable or a command."""
 
     host: str
     """The host name; its fingerprint if the value was redacted."""
@@ -57,65 +57,63 @@ class Mention(NamedTuple):
     address: str
     """The host with its scheme and port, and without user, password and path."""
     setting: str
-    """Equal for the hosts of one list: those of one variable, or of one word of a command."""
+    """An id shared by all hosts that appear in the same variable or command-line argument."""
 
     @property
     def evidence(self) -> str:
-        """The mention for a reader: `DB_HOST=db`, `api:80 in its command`."""
+        """A human-readable description: `DB_HOST=db`, `api:80 in its command`."""
         if self.place == "command":
             return f"{self.address} in its command"
         return f"{self.place}={self.address}"
 
 
-def mentions(container: ContainerSpec) -> Iterator[Mention]:
+def find_host_mentions(container: ContainerSpec) -> Iterator[Mention]:
     """Yield the host names in a container's variables, then those in its command."""
     for variable in container.env:
         name, _, value = variable.partition("=")
-        if not _OTHER_KEY.search(_key(name)):
-            yield from _in_text(value, name, _key(name))
-    yield from _in_text(" ".join((*container.command, *container.args)), "command", "")
+        if not _NON_HOST_KEY.search(_normalize_key(name)):
+            yield from _find_mentions(value, name, _normalize_key(name))
+    yield from _find_mentions(" ".join((*container.command, *container.args)), "command", "")
 
 
-def encode_hosts(name: str, value: str) -> str:
-    """Return the fingerprints of the hosts in a variable, as a suffix for the value's fingerprint.
+def hash_host_names(name: str, value: str) -> str:
+    """Hash the host names in a secret variable, so that dependency inference works after redaction.
 
-    The suffix has `-host-A-or-B` for each list of hosts. It needs no quoting, so `mentions` finds
-    it wherever a stack interpolates the variable.
+    The result is appended to the fingerprint of the variable's value.
     """
-    key = _key(name)
-    if _OTHER_KEY.search(key):
+    key = _normalize_key(name)
+    if _NON_HOST_KEY.search(key):
         # Fingerprints of a password's parts would make the password easier to guess. But a stack
         # may pass on a connection string under another name: `DATABASE_URL: ${DB_SECRET}`.
         if not _CONNECTION_STRING.search(value):
             return ""
         key = ""
     lists: dict[str, list[str]] = {}
-    for mention in _in_text(value, name, key):
+    for mention in _find_mentions(value, name, key):
         lists.setdefault(mention.setting, []).append(fingerprint(mention.host.lower().encode()))
     return "".join(f"-host-{'-or-'.join(hosts)}" for hosts in lists.values())
 
 
-def strip_encoded_hosts(text: str) -> str:
-    """Remove the suffixes of `encode_hosts` from a text, leaving the fingerprints of the values."""
+def strip_host_name_hashes(text: str) -> str:
+    """Remove the hashes that `hash_host_names` appended to the fingerprints in a string."""
     return _ENCODED_LIST.sub("", text)
 
 
-def _key(name: str) -> str:
-    """Return the name of a variable or flag in one spelling: `--db-host` and `dbHost` as
-    `DB_HOST`."""
+def _normalize_key(name: str) -> str:
+    """Normalize a variable or flag name: `--db-host` and `dbHost` both become `DB_HOST`."""
     return re.sub(r"[-.]|(?<=[a-z])(?=[A-Z])", "_", name.lstrip("-")).upper()
 
 
-def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
+def _find_mentions(text: str, place: str, own_key: str) -> Iterator[Mention]:
     text = _CREDENTIALS.sub("", text)
-    words = [word for word in _WORDS.findall(text) if len(word) <= _LONGEST]
+    words = [word for word in _WORDS.findall(text) if len(word) <= _MAX_WORD_LENGTH]
     for index, word in enumerate(words):
         key, before = own_key, words[index - 1] if index else ""
         if assigned := _SETTING.fullmatch(word):
-            key, word = _key(assigned[1]), assigned[2]
+            key, word = _normalize_key(assigned[1]), assigned[2]
         elif before.startswith("-") and "=" not in before:
-            key = _key(before)
-        if _OTHER_KEY.search(key):
+            key = _normalize_key(before)
+        if _NON_HOST_KEY.search(key):
             continue
         after = words[index + 1] if index + 1 < len(words) else ""
         # as in `nc -z db 5432`
@@ -123,26 +121,26 @@ def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
         for item in word.split(","):
             for number, hosts in enumerate(_ENCODED_LIST.findall(item)):
                 for host in hosts.split("-or-"):
-                    setting = _list_name(place, key, index, host)
+                    setting = _build_host_list_id(place, key, index, host)
                     yield Mention(host, place, host, f"{setting} {number}" if number else setting)
-            found = _ADDRESS.fullmatch(item.rpartition("=")[2] if "?" not in item else item)
-            if found and (is_probed or _is_host(found, key)):
-                address = f"{found['scheme'] or ''}{found['host']}{found['port'] or ''}"
-                setting = _list_name(place, key, index, address)
-                yield Mention(found["host"], place, address, setting)
+            parsed = _ADDRESS.fullmatch(item.rpartition("=")[2] if "?" not in item else item)
+            if parsed and (is_probed or _looks_like_host_address(parsed, key)):
+                address = f"{parsed['scheme'] or ''}{parsed['host']}{parsed['port'] or ''}"
+                setting = _build_host_list_id(place, key, index, address)
+                yield Mention(parsed["host"], place, address, setting)
 
 
-def _list_name(place: str, key: str, word_index: int, address: str) -> str:
-    if _EACH_KEY.search(key):
+def _build_host_list_id(place: str, key: str, word_index: int, address: str) -> str:
+    if _ALL_REQUIRED_KEY.search(key):
         return f"{place} {key} {address}"
     return f"{place} {word_index if place == 'command' else key}"
 
 
-def _is_host(address: re.Match[str], key: str) -> bool:
+def _looks_like_host_address(address: re.Match[str], key: str) -> bool:
     host, port = address["host"], address["port"]
     if address["scheme"]:
         return not address["scheme"].startswith(("file:", "unix:", "sqlite:", "s3:"))
     if address["user"] or host.startswith("tasks.") or (port and int(port[1:]) >= _LOWEST_PORT):
         return True
-    is_named = _HOST_KEY.search(key) is not None or key == _key(host)
+    is_named = _HOST_KEY.search(key) is not None or key == _normalize_key(host)
     return is_named and (bool(port) or not address["rest"])

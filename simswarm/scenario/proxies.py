@@ -1,4 +1,4 @@
-"""Recognises well-known proxies by their images, and the services whose labels they follow.
+"""Recognizes well-known reverse proxies, and the services that they route to based on labels.
 
 Source: the documentation of Traefik (providers `docker` and `swarm`), of caddy-docker-proxy, and of
 nginx (`proxy_pass`).
@@ -32,22 +32,26 @@ def image_name(service: KnownService) -> str:
     return repository(service.spec.task.container.image).rpartition("/")[2]
 
 
-def program(service: KnownService) -> str:
-    """Return `traefik`, `caddy` or `nginx` if a service runs it; otherwise an empty text."""
-    by_flags = "traefik" if "--providers." in _settings(service) else ""
+def detect_proxy_program(service: KnownService) -> str:
+    """Return `traefik`, `caddy` or `nginx` if the service runs that proxy; otherwise return ""."""
+    by_flags = "traefik" if "--providers." in _join_command_and_environment(service) else ""
     return _PROGRAMS.get(image_name(service), by_flags)
 
 
-def routing_label(proxy: KnownService, service: KnownService) -> str:
+def find_routing_label(proxy: KnownService, service: KnownService) -> str:
     """Return the key of a label that makes a proxy route to a service; empty if there is none."""
     if proxy is service:
         return ""
     for spec in service.versions:
-        labels = _labels(spec)
+        labels = _get_lowercase_labels(spec)
         keys = [key for key in labels if key.startswith(("traefik.", "caddy"))]
-        match program(proxy) if keys else "":
+        match detect_proxy_program(proxy) if keys else "":
             case "traefik":
-                default = "false" if _ONLY_ENABLED.search(_settings(proxy)) else "true"
+                default = (
+                    "false"
+                    if _ONLY_ENABLED.search(_join_command_and_environment(proxy))
+                    else "true"
+                )
                 is_enabled = labels.get("traefik.enable", default) == "true"
                 keys = [key for key in keys if is_enabled and key.startswith("traefik.")]
             case "caddy":
@@ -59,23 +63,23 @@ def routing_label(proxy: KnownService, service: KnownService) -> str:
     return ""
 
 
-def refresh_interval(traefik: KnownService) -> Duration:
-    """Return the time between two of Traefik's looks at the running tasks."""
-    found = _REFRESH.search(_settings(traefik))
-    return int(found[1]) * SECOND if found and int(found[1]) else TRAEFIK_REFRESH
+def get_refresh_interval(traefik: KnownService) -> Duration:
+    """Return the interval at which Traefik polls the running tasks."""
+    setting = _REFRESH.search(_join_command_and_environment(traefik))
+    return int(setting[1]) * SECOND if setting and int(setting[1]) else TRAEFIK_REFRESH
 
 
 def uses_virtual_ip(service: KnownService) -> bool:
-    """Return True if a service's labels tell Traefik to leave the choice of a task to Swarm."""
-    labels = _labels(service.spec)
+    """Return True if a service's labels make Traefik delegate load balancing to Swarm."""
+    labels = _get_lowercase_labels(service.spec)
     return "true" in (labels.get("traefik.docker.lbswarm"), labels.get("traefik.swarm.lbswarm"))
 
 
-def _labels(spec: ServiceSpec) -> dict[str, str]:
+def _get_lowercase_labels(spec: ServiceSpec) -> dict[str, str]:
     both = (*spec.task.container.labels, *spec.labels)
     return {key.lower(): value.lower() for key, value in both}
 
 
-def _settings(service: KnownService) -> str:
+def _join_command_and_environment(service: KnownService) -> str:
     container = service.spec.task.container
     return " ".join((*container.command, *container.args, *container.env)).lower()

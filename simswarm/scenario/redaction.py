@@ -1,4 +1,4 @@
-"""Replaces a variable's value by a text that keeps what simswarm infers from the value.
+"""Redacts the values of variables, while preserving the information that inference needs.
 
     DB_PASSWORD=hunter2                       f52fbd
     DATABASE_URL=postgres://me:pw@db/shop     FINGERPRINT-host-7bdc25
@@ -16,24 +16,24 @@ from __future__ import annotations
 
 import re
 
-from simswarm.scenario.host_names import encode_hosts
+from simswarm.scenario.host_names import hash_host_names
 from simswarm.swarm.model.secrets_configs import fingerprint
 
 _ANALYZED = re.compile(
     r"PGDATA=/.*|(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
 )
-"""Settings of well-known images that are analyzed as they are, and are never secret."""
+"""Environment variables of well-known images that are never secret, and are not redacted."""
 
 
 def redact(name: str, value: bytes, *, prefix: str = "") -> str:
     """Return the text that replaces a variable's value in simulations and bundles.
 
     Args:
-        name: The variable's name, which tells whether a bare word is a host.
+        name: The variable's name, which determines whether a bare word is a host.
         value: The real value.
-        prefix: A text to put before the fingerprint.
+        prefix: A string to put before the fingerprint.
     """
     text = value.decode(errors="replace")
     if _ANALYZED.fullmatch(f"{name}={text}"):
         return text
-    return prefix + fingerprint(value) + encode_hosts(name, text)
+    return prefix + fingerprint(value) + hash_host_names(name, text)

@@ -1,10 +1,10 @@
-"""The files that a stack file or a docker command names: secrets, configs, variables.
+"""Reads the secret, config and env files that a stack file or a docker command refers to.
 
-Of a secret's file a simulation keeps the fingerprint and the size, and runs on a stand-in: a
-locked scenario, a bundle and a trace can't give away what was never in them. Live runs ask for the
-content. Files of variables often hold passwords: a simulation redacts the values (`redaction.py`).
+For a secret, a simulation keeps only the fingerprint and the size, and runs with placeholder data,
+so locked scenarios, bundles and traces can't leak the content. Live runs use the real content. Env
+files often contain passwords, so a simulation redacts their values (`redaction.py`).
 
-Not here: what becomes of them in a swarm (`docker/compose/stacks.py`).
+The swarm objects are created from this data in `docker/compose/stacks.py`.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from simswarm.scenario.grammar.quantities import AnyText, Text
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import Kept, NamedFiles
-from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, fingerprint, stand_in
+from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, build_placeholder, fingerprint
 
 MAX_BYTES = 2_000_000
-"""More than the swarm takes: what is cut here is refused there."""
+"""The read limit. It exceeds Swarm's size limit, so Swarm refuses any truncated file."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
 _QUOTED = re.compile(
     rb"""^[^\n#=]*=[ \t]*(?:"(?:[^"\\]|\\.)*"|'[^']*')[ \t\r]*(?:#[^\n]*)?$""",
     re.MULTILINE | re.DOTALL,
 )
-"""A variable with a value in quotes, which for a shell may have several lines."""
+"""Matches a variable assignment with a quoted value, which may span several lines."""
 _NAME = re.compile(rb"[A-Za-z_][\w.-]*")
 _BOM = b"\xef\xbb\xbf"
 _IsSecret = Callable[[str, str], bool]
@@ -48,61 +48,61 @@ _KEPT: Mapping[FileKind, Kept] = {
 
 
 class Payload(FrozenModel):
-    """The entry of a locked scenario in place of a file."""
+    """The representation of a file in a locked scenario."""
 
     sha256: Text | None = None
     """The fingerprint of a secret."""
     size: Annotated[int, Field(ge=0)] = 0
     base64: AnyText | None = None
-    """The content of another file."""
+    """The base64-encoded content of a config or env file."""
 
 
 class Files(NamedTuple):
-    """The things outside of a stack file that its meaning depends on."""
+    """The context for loading a stack file: file access, variables and the client version."""
 
     named: NamedFiles
-    """Reads the files."""
+    """The reader for referenced files."""
     keep_secrets: bool = False
-    """True: secrets are kept as they are, for live runs and for `plan`."""
+    """If True, secrets keep their real content, for live runs and for `plan`."""
     base: FilePath | None = None
-    """The folder of the stack file; None: the stack is a part of the scenario."""
+    """The directory of the stack file, or None if the stack is inline in the scenario."""
     variables: Mapping[str, str] = {}
     client: ClientChoice = DEFAULT_CLIENT
     real_paths: bool = False
-    """Relative paths of bind mounts begin at `folder`, as in live runs."""
+    """If True, relative bind mount paths are resolved against `folder`, as in live runs."""
     default_network: bool = False
-    """Services that name no network share one, even if the stack has no name."""
+    """If True, services without networks join a default network, even in an unnamed stack."""
     budget: SizeBudget | None = None
-    """Shared by all stacks and commands of a scenario; None for a stack on its own."""
+    """The size budget shared by a scenario's stacks and commands; None for a standalone stack."""
 
     @property
     def folder(self) -> FilePath | None:
-        """The folder that paths are relative to; None: no file is read."""
+        """The base directory for relative paths, or None if no files may be read."""
         return self.base or self.named.folder
 
 
 class SecretOrConfigData(NamedTuple):
-    """The data of a file, and what a locked scenario keeps of it."""
+    """The data of a file, and its representation in a locked scenario."""
 
     data: bytes
     kept: Payload
 
 
-class NoPayload(Exception):
-    """There is no payload; the text says why."""
+class PayloadReadError(Exception):
+    """Raised when the content of a secret, config or env file can't be read."""
 
 
 class LockedFiles(FrozenModel):
-    """The files of a stack in a locked scenario."""
+    """The additional files of a stack that are embedded in a locked (self-contained) scenario."""
 
     files: Mapping[FileKind, Mapping[str, Payload]] = {}
-    """Those that the stack names, by kind and path."""
+    """The files that the stack refers to, by kind and path."""
     more: tuple[Mapping[str, Any], ...] = ()
     """The stack files after the first one."""
 
 
 class StackFiles:
-    """The files that a stack file names, in a folder or in a locked scenario."""
+    """Reader for the files that a stack refers to, from disk or from a locked scenario."""
 
     def __init__(self, files: Files, locked: LockedFiles) -> None:
         self._files, self._locked = files, locked.files
@@ -111,66 +111,74 @@ class StackFiles:
         """The payloads for a locked scenario."""
 
     def read(self, kind: FileKind, path: str) -> bytes:
-        """Return the content of a file, or its stand-in.
+        """Return the content of a file, or placeholder data if the content is redacted.
 
         Raises:
-            OSError: it can't be read.
+            OSError: The file can't be read.
         """
         locked = self._locked.get(kind, {}).get(path)
         try:
-            found = from_lock(locked) if locked else _read(kind, path, self._files)
-        except NoPayload as error:
+            content = (
+                restore_locked_data(locked)
+                if locked
+                else _read_referenced_file(kind, path, self._files)
+            )
+        except PayloadReadError as error:
             raise OSError(22, str(error)) from None
-        self.budget.spend(len(found.data))
-        self.kept.setdefault(kind, {})[path] = found.kept.model_dump(exclude_defaults=True)
-        return found.data
+        self.budget.spend(len(content.data))
+        self.kept.setdefault(kind, {})[path] = content.kept.model_dump(exclude_defaults=True)
+        return content.data
 
 
 def read_payload(
     kind: FileKind, paths: Sequence[str], files: Files, is_secret: _IsSecret
 ) -> SecretOrConfigData:
-    """Return the content of a docker command's secret or config, or of its files of variables.
+    """Return the content of the secret, config or env files of a docker command.
 
-    `is_secret` gets the name and the value of each variable; of secrets, fingerprints are kept.
+    `is_secret` is called with each variable's name and value; secrets are replaced by fingerprints.
 
     Raises:
-        NoPayload: it can't be read.
+        PayloadReadError: A file can't be read.
     """
-    found, budget = [], files.budget or SizeBudget()
+    contents, budget = [], files.budget or SizeBudget()
     for path in paths:
         try:
-            found.append(files.named.read(path, _KEPT[kind], MAX_BYTES))
-            budget.spend(len(found[-1]))
+            contents.append(files.named.read(path, _KEPT[kind], MAX_BYTES))
+            budget.spend(len(contents[-1]))
         except OSError as error:
-            raise NoPayload(f"open {path}: {(error.strerror or 'not a path').lower()}") from None
-    data = b"\n".join(found)
+            raise PayloadReadError(
+                f"open {path}: {(error.strerror or 'not a path').lower()}"
+            ) from None
+    data = b"\n".join(contents)
     if kind == "env_file":
-        return _hold_variables(data, partial(_fingerprinted_if, is_secret), files)
-    return hold(kind, data, keep_secrets=files.keep_secrets)
+        return _redact_env_file(data, partial(_redact_if_secret, is_secret), files)
+    return build_secret_or_config_data(kind, data, keep_secrets=files.keep_secrets)
 
 
-def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
+def _read_referenced_file(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
     data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
     if kind == "env_file":
-        return _hold_variables(data, _fingerprinted, files)
+        return _redact_env_file(data, _redact_variable, files)
     if files.named.is_untrusted:
-        return hold("secret", data)  # a config can be any file, such as .git/config
-    return hold(kind, data, keep_secrets=files.keep_secrets)
+        return build_secret_or_config_data(
+            "secret", data
+        )  # a config can be any file, such as .git/config
+    return build_secret_or_config_data(kind, data, keep_secrets=files.keep_secrets)
 
 
-def _hold_variables(
+def _redact_env_file(
     data: bytes, hide: Callable[[re.Match[bytes]], bytes], files: Files
 ) -> SecretOrConfigData:
     # comments often hold old passwords
-    text = _COMMENT.sub(b"", _without_loose_lines(data))
+    text = _COMMENT.sub(b"", _redact_continuation_lines(data))
     if files.named.is_untrusted:
-        text = _hide_foreign_lines(text, files.variables)
-    hidden = hold("config", _VALUE.sub(hide, text))
+        text = _redact_non_variable_lines(text, files.variables)
+    hidden = build_secret_or_config_data("config", _VALUE.sub(hide, text))
     return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
 
 
-def _without_loose_lines(data: bytes) -> bytes:
-    """Hide the further lines of values, which docker takes for names of variables."""
+def _redact_continuation_lines(data: bytes) -> bytes:
+    """Redact the continuation lines of multi-line values, which docker parses as variable names."""
     lines, start = data.split(b"\n"), 0
     quoted = {
         value.start() + newline.end()
@@ -180,16 +188,16 @@ def _without_loose_lines(data: bytes) -> bytes:
     for index, line in enumerate(lines):
         name, equals, value = line.removeprefix(_BOM).removesuffix(b"\r").lstrip().partition(b"=")
         if start in quoted:
-            is_loose = not value.strip(b"=\"' \t")  # base64 may end with `=`
+            is_continuation = not value.strip(b"=\"' \t")  # base64 may end with `=`
         else:
-            is_loose = not equals and not _NAME.fullmatch(name)
-        if is_loose and name and not name.startswith(b"#"):
-            lines[index] = _hidden_name(name, index + 1) + equals + value
+            is_continuation = not equals and not _NAME.fullmatch(name)
+        if is_continuation and name and not name.startswith(b"#"):
+            lines[index] = _make_placeholder_name(name, index + 1) + equals + value
         start += len(line) + 1
     return b"\n".join(lines)
 
 
-def _hide_foreign_lines(data: bytes, variables: Mapping[str, str]) -> bytes:
+def _redact_non_variable_lines(data: bytes, variables: Mapping[str, str]) -> bytes:
     """Hide the lines that neither set nor pass on a variable.
 
     An untrusted stack can name any file as its `env_file`. Docker takes a password on a line of its
@@ -205,12 +213,15 @@ def _hide_foreign_lines(data: bytes, variables: Mapping[str, str]) -> bytes:
         if not name:
             lines[index] = equals
         elif name.decode(errors="replace") not in variables:
-            lines[index] = _hidden_name(name, index + 1) + equals + value
+            lines[index] = _make_placeholder_name(name, index + 1) + equals + value
     return b"\n".join(lines)
 
 
-def _hidden_name(name: bytes, line: int) -> bytes:
-    """Return a replacement that docker refuses if, and only if, it refuses the name."""
+def _make_placeholder_name(name: bytes, line: int) -> bytes:
+    """Return a placeholder for a redacted variable name in an env file.
+
+    Docker accepts the placeholder if, and only if, it accepts the original name.
+    """
     try:
         text = name.decode().lstrip()
     except UnicodeDecodeError:
@@ -218,38 +229,40 @@ def _hidden_name(name: bytes, line: int) -> bytes:
     return (b"hidden line %d" if " " in text or "\t" in text else b"hidden-line-%d") % line
 
 
-def _fingerprinted_if(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:
+def _redact_if_secret(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:
     name, value = (part.decode(errors="replace") for part in variable.groups())
-    return _fingerprinted(variable) if is_secret(name[:-1].strip(), value) else variable[0]
+    return _redact_variable(variable) if is_secret(name[:-1].strip(), value) else variable[0]
 
 
-def _fingerprinted(variable: re.Match[bytes]) -> bytes:
+def _redact_variable(variable: re.Match[bytes]) -> bytes:
     name = variable[1].decode("utf-8-sig", errors="replace").removesuffix("=").strip()
     return variable[1] + redact(name, variable[2]).encode()
 
 
-def hold(
+def build_secret_or_config_data(
     kind: SecretOrConfigKind, data: bytes, *, keep_secrets: bool = False
 ) -> SecretOrConfigData:
     """Return the data of a config; for a secret, placeholder data unless `keep_secrets` is set."""
     if kind == "config":
         return SecretOrConfigData(data, Payload(base64=base64.b64encode(data).decode()))
     kept = Payload(sha256=fingerprint(data), size=min(len(data), MAX_BYTES))
-    return SecretOrConfigData(data, kept) if keep_secrets or not data else from_lock(kept)
+    return SecretOrConfigData(data, kept) if keep_secrets or not data else restore_locked_data(kept)
 
 
-def from_lock(payload: Payload) -> SecretOrConfigData:
-    """Return a payload from its entry in a locked scenario.
+def restore_locked_data(payload: Payload) -> SecretOrConfigData:
+    """Restore a file's data from its entry in a locked scenario.
 
     Raises:
-        NoPayload: it is damaged, or claims a size that no locked scenario has.
+        PayloadReadError: The entry is not valid base64, or its size exceeds the limit.
     """
     if payload.size > MAX_BYTES:
-        raise NoPayload(f"expected a size of at most {MAX_BYTES:,} bytes, found {payload.size:,}")
+        raise PayloadReadError(
+            f"expected a size of at most {MAX_BYTES:,} bytes, found {payload.size:,}"
+        )
     if payload.base64 is None:
-        known = stand_in(payload.sha256 or "", payload.size) if payload.size else b""
+        known = build_placeholder(payload.sha256 or "", payload.size) if payload.size else b""
         return SecretOrConfigData(known, payload)
     try:
         return SecretOrConfigData(base64.b64decode(payload.base64, validate=True), payload)
     except (binascii.Error, ValueError):
-        raise NoPayload("the payload is not base64") from None
+        raise PayloadReadError("the payload is not valid base64") from None

@@ -14,13 +14,13 @@ MAX_TOTAL_BYTES = 100_000_000
 
 
 class SizeBudget:
-    """The bytes that the stacks and commands of one scenario have used."""
+    """A limit on the total bytes of files and variables that one scenario may use."""
 
     def __init__(self) -> None:
         self._used = 0
 
     def spend(self, size: int) -> None:
-        """Count one use of a file or variable with `size` bytes.
+        """Deduct `size` bytes from the budget, for one use of a file or variable.
 
         Raises:
             OSError: the total exceeds the limit.
@@ -28,7 +28,7 @@ class SizeBudget:
         self._used += size
         if self._used > MAX_TOTAL_BYTES:
             limit = f"at most {MAX_TOTAL_BYTES:,} bytes in total"
-            raise OSError(errno.EFBIG, f"files and variables may have {limit}, counting each use")
+            raise OSError(errno.EFBIG, f"files and variables may use {limit}; every use is counted")
 
 
 class MeteredVariables(Mapping[str, str]):

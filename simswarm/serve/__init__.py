@@ -1,9 +1,9 @@
-"""The Docker Engine API of a simulated swarm: `simswarm serve`.
+"""Serve the Docker Engine API on top of a simulated swarm (`simswarm serve`).
 
     sockets ──> app ──> exchange ──> endpoints ──> request ──> session ──> the simulation
-    server.py   checks,  faults of    Docker's JSON  one node's   time, and
-                routes   the API      and errors     view         the recording
+    server.py   checks,  injected     Docker's JSON  one node's   clock and
+                routing  API faults   and errors     view         recording
 
-`session.py` is the only module that changes the simulation. `from_swarm/` is a client of the same
-API: it describes a running swarm as a scenario.
+`session.py` is the only module that modifies the simulation. `live/from_swarm/` is a client
+of the same API: it converts a running swarm to a scenario.
 """

@@ -1,6 +1,7 @@
-"""The state that dockerd has and the simulation lacks: addresses, local objects, specs as sent.
+"""Keep the dockerd state that the Engine API exposes but the simulation does not model.
 
-None of it influences the simulation, so none of it is in a recording.
+This includes IP addresses, node-local objects, and specs in the exact form that clients sent. None
+of this state affects the simulation, so it is not part of a recording.
 """
 
 from __future__ import annotations
@@ -13,39 +14,39 @@ from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
-from simswarm.docker.api.event_json import event_json
+from simswarm.docker.api.event_json import build_event_json
 from simswarm.docker.api.object_json import SWARM_PORT, Json
-from simswarm.docker.api.versions import Api, api_of
+from simswarm.docker.api.versions import Api, get_default_api
 from simswarm.serve.api_faults import ApiFaults, ToolRequest
-from simswarm.serve.local_volumes import LocalVolume, mounted_volumes, volume_for
-from simswarm.serve.probes import Probes
+from simswarm.serve.local_volumes import LocalVolume, build_implicit_volume, get_mounted_volumes
+from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.networks import OVERLAY
-from simswarm.swarm.model.secrets_configs import fingerprint, stand_in
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.secrets_configs import build_placeholder, fingerprint
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
 
 FIRST_ADDRESS = IPv4Address("10.20.0.11")
-REQUESTS_KEPT = 1000
+MAX_LOGGED_REQUESTS = 1000
 
 
-def long_id(*parts: object) -> str:
-    """Derive 64 hexadecimal digits, the form of the ids of local objects."""
+def make_docker_id(*parts: object) -> str:
+    """Hash `parts` into a 64-digit hexadecimal id, the format of Docker's node-local ids."""
     return sha256(repr(parts).encode()).hexdigest()
 
 
-def _exec_action(step: str, words: Sequence[str]) -> str:
+def _format_exec_action(step: str, words: Sequence[str]) -> str:
     return f"exec_{step}: {words[0]} {' '.join(words[1:])}"
 
 
 class NetworkSummary(NamedTuple):
-    """A network as its events describe it."""
+    """The id, name and driver of a network, as they appear in Docker events."""
 
     id: str
     name: str
@@ -54,206 +55,230 @@ class NetworkSummary(NamedTuple):
 
 @dataclass(eq=False)
 class LocalContainer:
-    """A container of a task, or one that a client has created."""
+    """A container on a node, either for a task or created by a client (`docker run`)."""
 
     state: Container
     created: Instant
-    """By the kernel's clock, as all times of `state`."""
+    """The creation time on the simulation kernel's clock, like all times in `state`."""
     endpoints: dict[str, Json] = field(default_factory=dict)
-    """By network name; without the networks of its task."""
+    """The network endpoints by network name, excluding those of the task's networks."""
     network_mode: str = "default"
     auto_remove: bool = False
     settings: Json = field(default_factory=dict)
-    """Its `HostConfig`, as a client has sent it."""
+    """The container's `HostConfig`, as the client sent it."""
     connected: list[NetworkSummary] = field(default_factory=list)
-    """Its networks while it runs."""
+    """The networks to which the running container is connected."""
     stdin_once: bool = False
-    """True if its input ends with that of the first attached client."""
+    """True if stdin is closed when the first attached client closes its input."""
     is_signalled: bool = False
-    """True once its SIGTERM has been reported."""
-    probes: Probes = field(default_factory=Probes)
+    """True once the `kill` event for the container's SIGTERM has been emitted."""
+    probes: ProbeHistory = field(default_factory=ProbeHistory)
 
 
 @dataclass(eq=False)
 class Daemon:
-    """The local state of one node's engine."""
+    """The local state of one node's dockerd: containers, networks, volumes and events."""
 
     address: str
     port: int = SWARM_PORT
     node_id: str = ""
-    """The last id that the node had. Its peers still know it while the node is down."""
+    """The node's most recent swarm id, which is retained while the node is down."""
     booted_at: Instant = 0
-    """By the session's clock."""
+    """The time of the node's last boot, on the session's clock."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
-    """By id."""
+    """The node's containers, keyed by container id."""
     networks: dict[str, Json] = field(default_factory=dict)
     volumes: dict[str, LocalVolume] = field(default_factory=dict)
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
-    """Local events, each with a serial number."""
+    """The node-local Docker events, each paired with its serial number."""
     probe_events: deque[tuple[int, Json]] = field(
         default_factory=lambda: deque(maxlen=HISTORY_LIMIT)
     )
-    """Events of health checks. They are kept apart, so that they don't displace the others."""
+    """The health check events, buffered separately so that they don't evict other events."""
     serial: int = 0
     last_read: str = ""
-    """The URL of the last GET request."""
+    """The path of the last GET request, used to detect polling."""
 
-    def new_id(self) -> str:
-        """Return an id for a new local object."""
+    def generate_id(self) -> str:
+        """Generate a unique id for a node-local Docker object, such as a container or network."""
         self.serial += 1
-        return long_id(self.address, self.serial)
+        return make_docker_id(self.address, self.serial)
 
-    def report(self, action: str, container: Container, at: Instant, **more: str) -> None:
-        """Add an event of a container; `at` is the node's wall clock."""
-        self._follow_volumes(action, container, at)
-        self.events.append(self._event(action, container, at, more))
+    def report(
+        self, action: str, container: Container, at: Instant, **extra_attributes: str
+    ) -> None:
+        """Emit a Docker event for a container; `at` is a time on the node's wall clock."""
+        self._update_volumes(action, container, at)
+        self.events.append(self._build_event(action, container, at, extra_attributes))
 
-    def _event(
-        self, action: str, container: Container, at: Instant, more: Json
+    def _build_event(
+        self, action: str, container: Container, at: Instant, extra_attributes: Json
     ) -> tuple[int, Json]:
         config = container.config
-        attributes = {**dict(config.labels), "image": config.image, "name": config.name, **more}
+        attributes = {
+            **dict(config.labels),
+            "image": config.image,
+            "name": config.name,
+            **extra_attributes,
+        }
         self.serial += 1
-        return self.serial, event_json("container", action, container.id, attributes, "local", at)
+        return self.serial, build_event_json(
+            "container", action, container.id, attributes, "local", at
+        )
 
-    def report_exec(
+    def emit_exec_event(
         self, step: str, container: Container, at: Instant, id: str, words: Sequence[str]
     ) -> None:
-        """Report that a command in a container was created or started."""
-        self.report(_exec_action(step, words), container, at, execID=id)
+        """Emit an `exec_create` or `exec_start` event for a command in a container."""
+        self.report(_format_exec_action(step, words), container, at, execID=id)
 
-    def report_exit(
+    def emit_exit_events(
         self, container: LocalContainer, at: Instant, api: Api, *, is_stop: bool
     ) -> None:
-        """Report that a container has ended. Newer engines do so last, after they cleaned up."""
-        state, is_last = container.state, api.newest >= 42
+        """Emit the events for a container's exit, and disconnect it from its networks.
+
+        Engines with API 1.42 or later emit `die` last, after the cleanup; older ones emit it first.
+        """
+        state, is_die_last = container.state, api.newest >= 42
         result = {"exitCode": str(state.exit_code)}
         if api.newest >= 43:
             result["execDuration"] = str(((state.ended or 0) - (state.started or 0)) // SECOND)
-        if not is_last:
+        if not is_die_last:
             self.report("die", state, at, **result)
         self.disconnect(container, list(container.connected), at)
         if is_stop:
             self.report("stop", state, at)
-        if is_last:
+        if is_die_last:
             self.report("die", state, at, **result)
 
-    def follow_probes(self, host: Host, container: LocalContainer, now: Instant) -> None:
-        """Report the probes of a container's health check up to a time of the kernel's clock."""
-        state, rules = container.state, rules_of(host.config.description.engine_version)
+    def update_probes(self, host: Host, container: LocalContainer, now: Instant) -> None:
+        """Emit the events of a container's health probes up to `now` (simulation kernel time)."""
+        state, rules = container.state, get_version_rules(host.config.description.engine_version)
         for probe in container.probes.catch_up(state, rules, now):
-            run = {"execID": long_id(state.id, probe.at)}
-            for action, more in (
-                (_exec_action("create", probe.command), run),
-                (_exec_action("start", probe.command), run),
+            run = {"execID": make_docker_id(state.id, probe.at)}
+            for action, extra_attributes in (
+                (_format_exec_action("create", probe.command), run),
+                (_format_exec_action("start", probe.command), run),
                 ("exec_die", run | {"exitCode": str(probe.exit_code)}),
             ):
-                self.probe_events.append(self._event(action, state, host.wall(probe.at), more))
+                self.probe_events.append(
+                    self._build_event(action, state, host.wall(probe.at), extra_attributes)
+                )
 
-    def report_object(self, kind: str, action: str, id: str, at: Instant, attributes: Json) -> None:
-        """Add an event of any local object."""
+    def emit_object_event(
+        self, kind: str, action: str, id: str, at: Instant, attributes: Json
+    ) -> None:
+        """Emit a Docker event for a node-local object, such as an image or a volume."""
         self.serial += 1
-        self.events.append((self.serial, event_json(kind, action, id, attributes, "local", at)))
+        self.events.append(
+            (self.serial, build_event_json(kind, action, id, attributes, "local", at))
+        )
 
-    def _follow_volumes(self, action: str, container: Container, at: Instant) -> None:
-        """Create, mount or unmount a container's volumes."""
-        for name, mount in mounted_volumes(container).items():
+    def _update_volumes(self, action: str, container: Container, at: Instant) -> None:
+        """Create, mount or unmount a container's volumes in response to a container event."""
+        for name, mount in get_mounted_volumes(container).items():
             if action == "create":
-                self.add_volume(volume_for(name, mount, at))
+                self.add_volume(build_implicit_volume(name, mount, at))
             elif action in ("start", "die") and name in self.volumes:
-                about = {"container": container.id, "driver": self.volumes[name].driver}
+                attributes = {"container": container.id, "driver": self.volumes[name].driver}
                 if action == "start":
-                    about |= {"destination": mount.target, "propagation": ""}
-                    about["read/write"] = str(not mount.read_only).lower()
+                    attributes |= {"destination": mount.target, "propagation": ""}
+                    attributes["read/write"] = str(not mount.read_only).lower()
                 verb = "mount" if action == "start" else "unmount"
-                self.report_object("volume", verb, name, at, about)
+                self.emit_object_event("volume", verb, name, at, attributes)
 
     def add_volume(self, volume: LocalVolume) -> None:
-        """Create a volume, unless one of its name exists."""
+        """Create a volume, unless a volume with the same name already exists."""
         if volume.name not in self.volumes:
             self.volumes[volume.name] = volume
             attributes = {"driver": volume.driver}
-            self.report_object("volume", "create", volume.name, volume.created, attributes)
+            self.emit_object_event("volume", "create", volume.name, volume.created, attributes)
 
     def remove_volume(self, name: str, at: Instant) -> None:
-        """Remove a volume that exists."""
-        self.report_object("volume", "destroy", name, at, {"driver": self.volumes.pop(name).driver})
+        """Remove an existing volume, and emit its `destroy` event."""
+        self.emit_object_event(
+            "volume", "destroy", name, at, {"driver": self.volumes.pop(name).driver}
+        )
 
     def remove_anonymous_volumes(self, container: Container, at: Instant) -> None:
-        """Remove the volumes without a name that a removed container had."""
-        for name, mount in mounted_volumes(container).items():
+        """Remove the anonymous volumes of a container that has been removed."""
+        for name, mount in get_mounted_volumes(container).items():
             if not mount.source and name in self.volumes:
                 self.remove_volume(name, at)
 
-    def report_network(
-        self, action: str, network: NetworkSummary, at: Instant, **more: str
+    def emit_network_event(
+        self, action: str, network: NetworkSummary, at: Instant, **extra_attributes: str
     ) -> None:
-        """Add an event of a network on this node."""
-        attributes = {**more, "name": network.name, "type": network.driver}
-        self.report_object("network", action, network.id, at, attributes)
+        """Emit a Docker event for a network on this node."""
+        attributes = {**extra_attributes, "name": network.name, "type": network.driver}
+        self.emit_object_event("network", action, network.id, at, attributes)
 
     def connect(self, container: LocalContainer, network: NetworkSummary, at: Instant) -> None:
-        """Report that a running container has joined a network."""
+        """Record that a running container has joined a network, and emit a `connect` event."""
         container.connected.append(network)
-        self.report_network("connect", network, at, container=container.state.id)
+        self.emit_network_event("connect", network, at, container=container.state.id)
 
     def disconnect(
         self, container: LocalContainer, networks: Iterable[NetworkSummary], at: Instant
     ) -> None:
-        """Report that a container has left some of its networks."""
+        """Record that a container has left the given networks, and emit `disconnect` events."""
         for network in networks:
             container.connected.remove(network)
-            self.report_network("disconnect", network, at, container=container.state.id)
+            self.emit_network_event("disconnect", network, at, container=container.state.id)
 
 
 @dataclass(eq=False)
 class ApiState:
-    """The state of all engines, as plain data that a fork can copy."""
+    """The Docker API state of all simulated nodes, as plain data that can be copied for a fork."""
 
     daemons: dict[str, Daemon] = field(default_factory=dict)
     specs: dict[tuple[str, int | None], Json] = field(default_factory=dict)
-    """By service id and spec version. Unlike the model, they tell empty from absent fields."""
-    prune_specs_at: int = 0
-    extras: dict[str, Json] = field(default_factory=dict)
-    """Fields of swarms and networks that have no effect in the simulation, by id."""
-    payloads: dict[bytes, bytes] = field(default_factory=dict)
-    """The contents of secrets and configs, by stand-in."""
+    """The service specs as clients sent them, keyed by service id and spec version.
 
-    def hide(self, payload: bytes) -> bytes:
-        """Return the stand-in that the simulation and the recording get in place of a payload."""
+    Unlike the simulation's model, they distinguish empty fields from absent fields.
+    """
+    prune_specs_at: int = 0
+    """The size of `specs` at which unreferenced entries are next removed."""
+    extras: dict[str, Json] = field(default_factory=dict)
+    """The JSON fields that have no effect on the simulation, keyed by object id."""
+    payloads: dict[bytes, bytes] = field(default_factory=dict)
+    """The real contents of secrets and configs, keyed by their placeholders."""
+
+    def mask_payload(self, payload: bytes) -> bytes:
+        """Store a secret's or config's data, and return a placeholder to use in the simulation."""
         name = fingerprint(payload)
         while payload:
-            hidden = stand_in(name, len(payload))
-            if self.payloads.setdefault(hidden, payload) == payload:
-                return hidden
-            name += "+"
+            masked = build_placeholder(name, len(payload))
+            if self.payloads.setdefault(masked, payload) == payload:
+                return masked
+            name += "+"  # A different payload has the same placeholder.
         return b""
 
-    def reveal(self, data: bytes) -> bytes:
-        """Return the payload behind a stand-in, if a client has sent it."""
+    def unmask_payload(self, data: bytes) -> bytes:
+        """Return the payload that a placeholder represents, or `data` itself if it is unknown."""
         return self.payloads.get(data, data)
 
 
 class Engines:
-    """The engines of a session. Observes the world to follow their containers."""
+    """The simulated Docker engines of all nodes. Tracks containers by observing the simulation."""
 
     def __init__(self, session: Session, state: ApiState | None = None) -> None:
         self.session, self.state = session, state or ApiState()
         self.hosts = session.world.hosts
         self.faults = ApiFaults()
-        self.requests: MutableSequence[ToolRequest] = deque(maxlen=REQUESTS_KEPT)
+        self.requests: MutableSequence[ToolRequest] = deque(maxlen=MAX_LOGGED_REQUESTS)
         for host in self.hosts.values():
             self.on_boot(host, {}, [])
         session.world.observers.append(self)
 
     def node(self, name: str) -> Node | None:
-        """Return a node's process; None if it is down or paused."""
+        """Return a node's running process, or None if the node is down or paused."""
         host = self.hosts.get(name)
         return host.node if host and isinstance(host.node, Node) and not host.paused else None
 
-    def default_node(self) -> str:
-        """Return the node of the main socket: m1, or another manager while m1 is down."""
+    def choose_default_node(self) -> str:
+        """Return the node that serves the main socket: m1, or another manager while m1 is down."""
         first = next(iter(self.hosts))
         running = (
             name
@@ -267,12 +292,12 @@ class Engines:
         return self.state.daemons[name].address
 
     def manager_address(self, name: str) -> str:
-        """Return the address and port at which a node accepts others."""
+        """Return the `address:port` on which a node listens for other swarm members."""
         address, port = self.address(name), self.state.daemons[name].port
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Give a new node its daemon, and match a known one's containers with the engine's."""
+        """Create the `Daemon` for a booting node if it is new, and resynchronize its containers."""
         daemons = self.state.daemons
         if host.name not in daemons:
             daemons[host.name] = Daemon(str(FIRST_ADDRESS + len(daemons)))
@@ -280,7 +305,7 @@ class Engines:
         daemon = daemons[host.name]
         host.engine.images.on_event = partial(self._on_image_event, host)
         daemon.booted_at = self.session.world.now - self.session.world.origin
-        self._follow(host)
+        self._update_node_id(host)
         for id, container in list(daemon.containers.items()):
             if id in host.engine.containers:
                 container.state = host.engine.containers[id]
@@ -288,7 +313,7 @@ class Engines:
                 del daemon.containers[id]
 
     def _adopt_containers(self, host: Host) -> None:
-        """Take over the containers from before the session, which `begin: converged` leaves."""
+        """Register the containers that existed on a node before the session started."""
         daemon = self.state.daemons[host.name]
         for id, state in host.engine.containers.items():
             created = self.session.world.now if state.started is None else state.started
@@ -297,10 +322,10 @@ class Engines:
 
     def _on_image_event(self, host: Host, action: str, id: str, name: str) -> None:
         at = host.wall(self.session.world.now)
-        self.state.daemons[host.name].report_object("image", action, id, at, {"name": name})
+        self.state.daemons[host.name].emit_object_event("image", action, id, at, {"name": name})
 
     def on_record(self, record: TraceRecord) -> None:
-        """Turn the engine's actions on containers into events."""
+        """Convert a trace record about a container or its health into Docker events."""
         if record.kind not in ("engine.container", "engine.health"):
             return
         host, daemon = self.hosts[record.node], self.state.daemons[record.node]
@@ -308,17 +333,18 @@ class Engines:
         if action == "create":
             newest = next(reversed(host.engine.containers.values()))
             daemon.containers[newest.id] = LocalContainer(newest, now)
-        known = reversed(daemon.containers.values())
-        container = next((item for item in known if item.state.config.task == task), None)
+        newest_first = reversed(daemon.containers.values())
+        container = next((item for item in newest_first if item.state.config.task == task), None)
         if container is None:
             return  # a client has removed it
-        daemon.follow_probes(host, container, now)
+        daemon.update_probes(host, container, now)
         state, at = container.state, host.wall(now)
         match action:
-            case None:
-                daemon.report(f"health_status: {'un' * (not state.healthy)}healthy", state, at)
+            case None:  # `engine.health` records have no action.
+                health = "healthy" if state.healthy else "unhealthy"
+                daemon.report(f"health_status: {health}", state, at)
             case "start":
-                for network in _networks_of(host, state):
+                for network in _find_task_networks(host, state):
                     daemon.connect(container, network, at)
                 daemon.report("start", state, at)
             case "kill" | "die":
@@ -329,8 +355,8 @@ class Engines:
                 if action == "kill":
                     daemon.report("kill", state, at, signal="9")
                 else:
-                    api = api_of(host.config.description.engine_version)
-                    daemon.report_exit(container, at, api, is_stop=is_stop)
+                    api = get_default_api(host.config.description.engine_version)
+                    daemon.emit_exit_events(container, at, api, is_stop=is_stop)
             case "create":
                 daemon.report("create", state, at)
             case "remove":
@@ -338,35 +364,35 @@ class Engines:
                 del daemon.containers[state.id]
                 daemon.remove_anonymous_volumes(state, at)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Follow the node as it joins and leaves."""
-        self._follow(host)
+    def on_step(self, host: Host, step_input: Input, effects: list[Effect]) -> None:
+        """Update the node's id, which changes when the node joins a swarm."""
+        self._update_node_id(host)
 
-    def _follow(self, host: Host) -> None:
+    def _update_node_id(self, host: Host) -> None:
         if isinstance(node := host.node, Node):
             daemon = self.state.daemons[host.name]
             daemon.node_id = node.node_id or daemon.node_id
 
     def on_crash(self, host: Host) -> None:
-        """Forget a node's events, as dockerd does."""
+        """Abort a crashed node's in-flight requests, and discard its events as dockerd does."""
         self.faults.cut_requests(host.name)
         daemon = self.state.daemons[host.name]
         daemon.events.clear()
         daemon.probe_events.clear()
 
 
-def _networks_of(host: Host, container: Container) -> list[NetworkSummary]:
-    """Return the networks of a task's container. One without any is in the default bridge."""
+def _find_task_networks(host: Host, container: Container) -> list[NetworkSummary]:
+    """Return the networks of a task's container, or the default bridge if it has none."""
     agent = host.node.agent if isinstance(host.node, Node) else None
     return [
-        _predefined(host, item.name)
+        _get_predefined_network(host, item.name)
         if item.name in ("bridge", "host")
         else NetworkSummary(item.network_id, item.name, OVERLAY)
         for task in (() if agent is None else agent.tasks)
         if task.id == container.config.task
         for item in task.networks
-    ] or [_predefined(host, "bridge")]
+    ] or [_get_predefined_network(host, "bridge")]
 
 
-def _predefined(host: Host, name: str) -> NetworkSummary:
-    return NetworkSummary(long_id(host.name, name), name, name)
+def _get_predefined_network(host: Host, name: str) -> NetworkSummary:
+    return NetworkSummary(make_docker_id(host.name, name), name, name)

@@ -1,4 +1,4 @@
-"""Speaks HTTP on listening sockets, with uvicorn's protocol."""
+"""Serve HTTP on listening sockets, using uvicorn's HTTP/1.1 protocol implementation."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from uvicorn.server import ServerState
 
 BACKLOG = 2048
 IDLE_SECONDS = 24 * 3600
-"""Clients expect dockerd to keep idle connections open."""
+"""The keep-alive timeout. It is long because clients expect dockerd to keep idle connections."""
 
 
-class _Connection(H11Protocol):
-    """An HTTP connection that a handler can cut, or take over as `docker exec` requires."""
+class _HttpConnection(H11Protocol):
+    """An HTTP connection that a handler can abort, or hijack as `docker exec` requires."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self.app_state = {"hijack": self._hijack, "cut": self.cut}
+        self.app_state = {"hijack": self._hijack_connection, "cut": self.cut}
 
     @property
     def open_path(self) -> str:
-        """The path of the request that is being answered; else empty."""
+        """The path of the in-flight request, or an empty string if the connection is idle."""
         return self.scope["path"] if self.cycle and not self.cycle.response_complete else ""
 
     def cut(self) -> None:
@@ -35,7 +35,7 @@ class _Connection(H11Protocol):
             self.cycle.disconnected = True  # uvicorn then expects no response
         self.transport.abort()
 
-    def _hijack(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    def _hijack_connection(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         self.cycle.disconnected = True
         self.connections.discard(self)
         reader = asyncio.StreamReader()
@@ -47,11 +47,11 @@ class _Connection(H11Protocol):
         return reader, asyncio.StreamWriter(self.transport, protocol, reader, self.loop)
 
 
-def http_config(app: ASGIApp, **tls: Any) -> uvicorn.Config:
-    """Return the settings for the listeners of an application; `tls` as uvicorn names them."""
+def build_http_config(app: ASGIApp, **tls: Any) -> uvicorn.Config:
+    """Return the uvicorn configuration for `app`; `tls` holds uvicorn's `ssl_*` options."""
     config = uvicorn.Config(
         app,
-        http=_Connection,
+        http=_HttpConnection,
         ws="none",
         lifespan="off",
         log_config=None,
@@ -66,31 +66,38 @@ def http_config(app: ASGIApp, **tls: Any) -> uvicorn.Config:
 
 
 class Listener:
-    """A listening socket with its connections."""
+    """A listening socket and the HTTP connections that it has accepted."""
 
     def __init__(self, server: asyncio.Server, state: ServerState) -> None:
         self._server, self._state = server, state
 
     @classmethod
     async def start(cls, listening: socket.socket, config: uvicorn.Config) -> Listener:
-        """Serve on a socket, which `close` closes."""
+        """Start serving HTTP on a socket. The listener takes ownership of the socket."""
         state = ServerState()
         server = await asyncio.get_running_loop().create_server(
-            partial(_Connection, config, state, {}), sock=listening, ssl=config.ssl, backlog=BACKLOG
+            partial(_HttpConnection, config, state, {}),
+            sock=listening,
+            ssl=config.ssl,
+            backlog=BACKLOG,
         )
         return cls(server, state)
 
-    def close(self, spares: Callable[[str], bool] | None = None) -> int:
-        """Refuse new connections and cut the others, unless `spares` accepts their open path.
+    def close(self, keep_open: Callable[[str], bool] | None = None) -> int:
+        """Stop accepting connections, and abort the existing connections.
+
+        Args:
+            keep_open: A predicate on the path of a connection's in-flight request. Connections for
+                which it returns True are not aborted.
 
         Returns:
-            The number of open requests that were cut.
+            The number of in-flight requests that were aborted.
         """
         self._server.close()
         requests = 0
         for connection in list(self._state.connections):
-            assert isinstance(connection, _Connection)
-            if spares is None or not spares(connection.open_path):
+            assert isinstance(connection, _HttpConnection)
+            if keep_open is None or not keep_open(connection.open_path):
                 requests += bool(connection.open_path)
                 connection.cut()
         return requests

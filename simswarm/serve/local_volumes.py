@@ -1,4 +1,4 @@
-"""The volumes of one node: names without content, which containers create and mount.
+"""Model node-local volumes, which have a name and metadata but no content.
 
 Source: moby volume/service, daemon/volumes_unix.go, container/container.go (UnmountVolumes).
 """
@@ -17,39 +17,41 @@ ANONYMOUS_LABEL = "com.docker.volume.anonymous"
 
 
 class LocalVolume(NamedTuple):
-    """A volume of one node."""
+    """The metadata of a node-local volume."""
 
     name: str
     created: Instant
-    """By the node's wall clock."""
+    """The creation time on the node's wall clock."""
     driver: str = "local"
     labels: Mapping[str, str] | None = None
     options: Mapping[str, str] | None = None
 
 
-def volume_path(name: str) -> str:
-    """Return the folder that a local volume would have."""
+def get_volume_path(name: str) -> str:
+    """Return the directory in which Docker would store a local volume's data."""
     return f"/var/lib/docker/volumes/{name}/_data"
 
 
-def volume_name(container: Container, mount: ContainerMount) -> str:
-    """Return the name of a mounted volume; an anonymous one's is derived from its container."""
+def get_volume_name(container: Container, mount: ContainerMount) -> str:
+    """Return a mount's volume name, derived from the container id if the volume is anonymous."""
     return mount.source or sha256(f"{container.id}{mount.target}".encode()).hexdigest()
 
 
-def mounted_volumes(container: Container) -> dict[str, ContainerMount]:
-    """Return a container's mounts of volumes, by the volume's name."""
+def get_mounted_volumes(container: Container) -> dict[str, ContainerMount]:
+    """Return a container's volume mounts, keyed by volume name."""
     mounts = container.config.mounts
-    return {volume_name(container, one): one for one in mounts if one.kind == "volume"}
+    return {get_volume_name(container, mount): mount for mount in mounts if mount.kind == "volume"}
 
 
-def volume_for(name: str, mount: ContainerMount, at: Instant) -> LocalVolume:
-    """Return the volume that a mount creates if the node has none of this name."""
+def build_implicit_volume(name: str, mount: ContainerMount, at: Instant) -> LocalVolume:
+    """Build the volume that a mount creates implicitly if it doesn't exist on the node."""
 
-    def below(prefix: str) -> dict[str, str]:
-        given = mount.options
-        return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
+    def options_with_prefix(prefix: str) -> dict[str, str]:
+        options = mount.options
+        return {key.removeprefix(prefix): value for key, value in options if key.startswith(prefix)}
 
-    labels = below("labels.") | ({} if mount.source else {ANONYMOUS_LABEL: ""})
+    labels = options_with_prefix("labels.") | ({} if mount.source else {ANONYMOUS_LABEL: ""})
     driver = dict(mount.options).get("driver") or "local"
-    return LocalVolume(name, at, driver, labels or None, below("driver_opts.") or None)
+    return LocalVolume(
+        name, at, driver, labels or None, options_with_prefix("driver_opts.") or None
+    )

@@ -1,8 +1,8 @@
-"""The single probes of a health check, for `docker inspect` and `docker events`.
+"""Reconstruct individual health check probes for `docker inspect` and `docker events`.
 
-The simulation only calculates when a container becomes healthy or unhealthy. The probes are derived
-from these times when somebody looks. They take no time. A check that only the image has shows no
-probes, because its command and interval aren't known.
+The simulation only computes when a container becomes healthy or unhealthy. The probes are derived
+from these times on demand, and have zero duration. A health check that is defined only in the image
+produces no probes, because its command and interval are unknown.
 
 Source: moby daemon/health.go.
 """
@@ -17,14 +17,14 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.versions import Rules
 from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.worlds.sim.machine.containers import Container
-from simswarm.worlds.sim.machine.health import probe_intervals
-from simswarm.worlds.sim.machine.shell import Shell, outcome_of
+from simswarm.worlds.sim.machine.health import get_probe_intervals
+from simswarm.worlds.sim.machine.shell import Shell, run_to_completion
 
-LOG_ENTRIES = 5
+MAX_LOG_ENTRIES = 5
 
 
-class Probe(NamedTuple):
-    """One run of a health check's command, at a time of the kernel's clock."""
+class HealthProbe(NamedTuple):
+    """One execution of a health check command; `at` is on the simulation kernel's clock."""
 
     at: Instant
     command: tuple[str, ...]
@@ -33,60 +33,69 @@ class Probe(NamedTuple):
 
 
 @dataclass(eq=False)
-class Probes:
-    """The probes of one container so far."""
+class ProbeHistory:
+    """The most recent health probes of a container, and the count of consecutive failures."""
 
-    log: deque[Probe] = field(default_factory=lambda: deque(maxlen=LOG_ENTRIES))
+    log: deque[HealthProbe] = field(default_factory=lambda: deque(maxlen=MAX_LOG_ENTRIES))
     failing_streak: int = 0
 
-    def catch_up(self, container: Container, rules: Rules, now: Instant) -> list[Probe]:
-        """Add the probes up to `now`, and return them. Of a long healthy time, only the last."""
+    def catch_up(self, container: Container, rules: Rules, now: Instant) -> list[HealthProbe]:
+        """Generate, log and return the probes that are due up to `now`.
+
+        For a long healthy period, only the most recent probes are generated.
+        """
         check, started = container.config.health, container.started
         if check is None or started is None or check.is_off or len(check.test) < 2:
             return []
         command = check.test[1:]
         if check.test[0] == "CMD-SHELL":
             command = ("/bin/sh", "-c", *command)
-        interval, start_interval = probe_intervals(check, rules)
+        interval, start_interval = get_probe_intervals(check, rules)
         at, end = self.log[-1].at if self.log else started, container.ended or now
-        new, outcome = deque[Probe](maxlen=HISTORY_LIMIT // 3), None
+        new, outcome = deque[HealthProbe](maxlen=HISTORY_LIMIT // 3), None
         while True:
             remaining = started + check.start_period - at
-            if remaining > 0 and not _passes(container, at):
+            if remaining > 0 and not _is_healthy_at(container, at):
                 at += (
                     min(start_interval, remaining)
                     if rules.check_ends_start_period
                     else start_interval
                 )
-            elif _passes(container, at) and _passes(container, end):
+            elif _is_healthy_at(container, at) and _is_healthy_at(container, end):
                 at += interval * max(1, (end - at) // interval - HISTORY_LIMIT // 3)
             else:
                 at += interval
             if at > end:
                 return list(new)
             outcome = (
-                outcome or outcome_of(Shell.of(container.id, container.config), command) or (0, "")
+                outcome
+                or run_to_completion(Shell.of(container.id, container.config), command)
+                or (0, "")
             )
             new.append(
-                self._add(container, Probe(at, command, *outcome), started + check.start_period)
+                self._record_probe(
+                    container, HealthProbe(at, command, *outcome), started + check.start_period
+                )
             )
 
-    def _add(self, container: Container, probe: Probe, start_period_end: Instant) -> Probe:
-        """Log a probe, with the result that the container's health requires."""
-        passes = _passes(container, probe.at)
+    def _record_probe(
+        self, container: Container, probe: HealthProbe, start_period_end: Instant
+    ) -> HealthProbe:
+        """Log a probe, after adjusting its exit code to match the container's simulated health."""
+        passes = _is_healthy_at(container, probe.at)
         if passes != (probe.exit_code == 0):
             probe = probe._replace(exit_code=int(not passes), output="")
         if passes:
             self.failing_streak = 0
-        elif probe.at >= start_period_end or _has_passed(container, probe.at):
+        elif probe.at >= start_period_end or _has_become_healthy(container, probe.at):
             self.failing_streak += 1
         self.log.append(probe)
         return probe
 
 
-def _has_passed(container: Container, at: Instant) -> bool:
+def _has_become_healthy(container: Container, at: Instant) -> bool:
     return container.healthy_at is not None and container.healthy_at <= at
 
 
-def _passes(container: Container, at: Instant) -> bool:
-    return _has_passed(container, at) and (container.unhealthy_at or at + 1) > at
+def _is_healthy_at(container: Container, at: Instant) -> bool:
+    return _has_become_healthy(container, at) and (container.unhealthy_at or at + 1) > at

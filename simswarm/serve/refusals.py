@@ -1,7 +1,7 @@
-"""Notices that a client has tried to connect to a Unix socket that refuses connections.
+"""Detect connection attempts on a Unix socket that refuses connections.
 
-A server isn't told of a refused connection. But if the socket is bound without listening, Linux
-updates the access time of its file before it refuses the client.
+The operating system does not notify a server of refused connections. However, if the socket is
+bound but not listening, Linux updates the socket file's access time before it refuses the client.
 """
 
 from __future__ import annotations
@@ -14,30 +14,30 @@ from simswarm.serve.api_faults import ActiveFault
 
 
 class RefusingSocket:
-    """A bound Unix socket that doesn't listen, with the faults that it stands for."""
+    """A Unix socket that is bound but not listening, used to implement `refuse` faults."""
 
     def __init__(self, bound: socket.socket) -> None:
         self.faults: Sequence[ActiveFault] = ()
         self._socket, self._path = bound, bound.getsockname()
-        self._take_access()
+        self._check_and_reset_atime()
         # Other systems, and file systems mounted with `noatime`, don't record the attempt.
         with socket.socket(socket.AF_UNIX) as probe:
             probe.connect_ex(self._path)
-        self._can_count = self._take_access()
+        self._can_count = self._check_and_reset_atime()
 
     def count_hits(self) -> None:
-        """Add a hit to the faults if any client has tried to connect since the last call."""
-        was_tried = self._take_access()
+        """Add one hit to each fault if any client has tried to connect since the last call."""
+        was_tried = self._check_and_reset_atime()
         for fault in self.faults:
             fault.hits += was_tried
-            fault.has_unseen_hits |= not self._can_count
+            fault.may_have_uncounted_hits |= not self._can_count
 
     def close(self) -> None:
-        """Close the socket. Its file stays."""
+        """Close the socket without removing its file."""
         self._socket.close()
 
-    def _take_access(self) -> bool:
-        """Return True if the file was accessed since the last call."""
+    def _check_and_reset_atime(self) -> bool:
+        """Return True if the socket file was accessed since the last call; reset its atime."""
         try:
             was_accessed = os.stat(self._path).st_atime_ns != 0
             if was_accessed:

@@ -1,4 +1,4 @@
-"""Reads the parameters of an HTTP request to a node's engine, and passes calls to the swarm."""
+"""Parse the parameters of Engine API requests, and forward control API calls to the swarm."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from starlette.responses import Response
 
 from simswarm.docker.api.bodies import decode, parse_json, read_json
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, metadata_json
+from simswarm.docker.api.object_json import Json, metadata_to_json
 from simswarm.docker.api.versions import Api
 from simswarm.docker.client.filters import Filters
 from simswarm.docker.client.script import expect_result
 from simswarm.docker.flags import FALSE, TRUE
-from simswarm.docker.units import moment
+from simswarm.docker.units import format_api_timestamp
 from simswarm.serve.daemons import ApiState, Daemon, Engines
 from simswarm.serve.session import MANUAL, Session
-from simswarm.serve.streams import json_line
+from simswarm.serve.streams import encode_json_line
 from simswarm.serve.task_logs import TaskLogs
 from simswarm.swarm.base.errors import DeadlineExceeded, NoQuorum, SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
@@ -42,137 +42,153 @@ ResultT = TypeVar("ResultT", bound=control.Result)
 ObjectT = TypeVar("ObjectT", bound=objects.StoredObject)
 
 RETURN_TIME: Duration = 30 * MILLISECOND
-"""Time from a commit to its answer. It stands for the time that a real client needs before its next
-request, in which the allocator completes a new object."""
+"""The simulated delay between a commit and its response.
+
+It models the time that a real client needs before its next request, during which the allocator
+finishes processing a new object.
+"""
 NEVER = "0001-01-01T00:00:00Z"
-_WATCHING = re.compile(r"/(containers|exec)/[^/]+/(wait|attach|resize)")
+_READ_ONLY_POST_PATH = re.compile(r"/(containers|exec)/[^/]+/(wait|attach|resize)")
 
 
 @dataclass(eq=False)
 class SwarmRequest(ABC):
-    """A request to a node of a simulated or a live swarm, whose body has been read."""
+    """An Engine API request to a node of a simulated or live swarm, with its body already read."""
 
     http: Request
     state: ApiState
     name: str
-    """The node that receives the request."""
+    """The name of the node that receives the request."""
     path: str
     """The URL's path without the API version."""
     api: Api
     content: bytes
     ref: str
-    """The name or id in the path."""
+    """The object name or id in the URL path."""
 
     @property
     def text(self) -> str:
-        """The request in short, for the trace."""
+        """The method and the truncated path, used to describe the request in the trace."""
         return f"{self.http.method} {self.path[:200]}"
 
     # ── parameters ───────────────────────────────────────────────────────────────────────────
 
     def body(self, kind: str) -> Json:
-        """Decode the body as a struct of `go_structs.py`."""
+        """Decode the JSON body as the Go struct named `kind`, as defined in `go_structs.py`."""
         text = self.content.decode(errors="replace")
         if self.api.newest >= 42:
             return read_json(text, kind)
         return dict(decode(parse_json(text), kind))
 
     def query(self, key: str) -> str:
-        """Return a parameter; empty if it is missing."""
+        """Return a query parameter, or an empty string if it is missing."""
         return self.http.query_params.get(key, "")
 
-    def flag(self, key: str) -> bool:
-        """Read a boolean: true unless it is empty, `0`, `no`, `false` or `none`."""
+    def parse_bool(self, key: str) -> bool:
+        """Parse a boolean query parameter: true unless empty, `0`, `no`, `false` or `none`."""
         return self.query(key).strip().lower() not in ("", "0", "no", "false", "none")
 
     def count(self, key: str) -> int | None:
-        """Read a number of items; None for `all`, -1 and the like."""
+        """Parse a non-negative integer parameter; return None for other values, such as `all`."""
         return int(self.query(key)) if re.fullmatch("[0-9]{1,18}", self.query(key)) else None
 
-    def strict_flag(self, key: str, *, with_reason: bool = True) -> bool:
-        """Read a boolean that Go's `strconv.ParseBool` must accept."""
+    def parse_strict_bool(self, key: str, *, with_reason: bool = True) -> bool:
+        """Parse a boolean query parameter with the rules of Go's `strconv.ParseBool`."""
         text = self.query(key)
         if text and text not in (*TRUE, *FALSE):
             reason = f': strconv.ParseBool: parsing "{text}": invalid syntax' if with_reason else ""
             raise ApiError(400, f"invalid value for {key}: {text}{reason}")
         return text in TRUE
 
-    def stream_type(self, *, tty: bool) -> str | None:
-        """Return the media type of a container's output; None if the engine names none."""
+    def get_stream_media_type(self, *, tty: bool) -> str | None:
+        """Return the media type for container output, or None on engines before API 1.42."""
         if self.api.newest < 42:
             return None
-        is_raw = tty or self.api.asked < 42
+        is_raw = tty or self.api.requested < 42
         return f"application/vnd.docker.{'raw' if is_raw else 'multiplexed'}-stream"
 
-    def object_version(self, kind: str) -> int:
-        """Read the version of the object to update."""
+    def parse_object_version(self, kind: str) -> int:
+        """Parse the `version` parameter, which is the expected version of the object to update."""
         text = self.query("version")
         if re.fullmatch("[0-9]{1,20}", text) and int(text) < 2**64:
             return int(text) or 2**63  # 0 must fail as "out of sequence", not as a missing version
-        reason = f" '{text}': strconv.ParseUint: parsing \"{text}\": invalid syntax"
-        raise ApiError(400, f"invalid {kind} version{reason * (kind not in ('secret', 'config'))}")
+        if kind in ("secret", "config"):
+            raise ApiError(400, f"invalid {kind} version")
+        reason = f'strconv.ParseUint: parsing "{text}": invalid syntax'
+        raise ApiError(400, f"invalid {kind} version '{text}': {reason}")
 
-    def filters(self, known: Collection[str] | None, status: int = 500) -> Filters:
-        """Read `filters`, with lists or objects as values. 20.10 refuses bad JSON with `status`."""
+    def filters(self, allowed_keys: Collection[str] | None, status: int = 500) -> Filters:
+        """Parse the `filters` query parameter into (key, value) pairs.
+
+        Args:
+            allowed_keys: The valid filter names, or None to accept any name.
+            status: The HTTP status with which Engine 20.10 refuses invalid JSON.
+        """
         try:
-            given = parse_json(self.query("filters").strip() or "{}")
-            if isinstance(given, dict):
-                given = {key: [*one] if type(one) is dict else one for key, one in given.items()}
-            by_key = decode(given, "map[string][]string")
+            parsed = parse_json(self.query("filters").strip() or "{}")
+            if isinstance(parsed, dict):
+                parsed = {
+                    key: [*entry] if type(entry) is dict else entry for key, entry in parsed.items()
+                }
+            by_key = decode(parsed, "map[string][]string")
         except ApiError as error:
             if self.api.newest >= 42:
                 raise ApiError(400, "invalid filter") from None
             raise ApiError(status, error.message) from None
         for key in by_key:
-            if known is not None and key not in known:
+            if allowed_keys is not None and key not in allowed_keys:
                 raise ApiError(400, f"Invalid filter '{key}'")
         return tuple((key, value) for key, values in by_key.items() for value in values)
 
-    def instant(self, key: str, prefix: str = "") -> Instant | None:
-        """Read a Unix time, which can be compared with the results of `shown`.
+    def parse_timestamp(self, key: str, prefix: str = "") -> Instant | None:
+        """Parse a Unix timestamp parameter into nanoseconds, or return None if it is missing.
 
-        `prefix` begins the message for an invalid value.
+        The result is comparable with the results of `to_client_time`. If the value is invalid, the
+        error message starts with `prefix`.
         """
         text = self.query(key)
-        found = re.fullmatch(r"(-?[0-9]{1,10})(?:\.([0-9]+))?", text)
-        if text and found is None:
+        match = re.fullmatch(r"(-?[0-9]{1,10})(?:\.([0-9]+))?", text)
+        if text and match is None:
             raise ApiError(500, f'{prefix}strconv.ParseInt: parsing "{text}": invalid syntax')
-        if found is None:
+        if match is None:
             return None
-        nanoseconds = int(found[1]) * SECOND + int((found[2] or "")[:9].ljust(9, "0"))
+        nanoseconds = int(match[1]) * SECOND + int((match[2] or "")[:9].ljust(9, "0"))
         return max(0, nanoseconds)
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
-    def shown(self, wall: Instant) -> Instant:
-        """Convert a time of the nodes' wall clocks to the real time that clients see."""
+    def to_client_time(self, wall: Instant) -> Instant:
+        """Convert a time on the nodes' wall clocks to the real time that is reported to clients."""
         return wall
 
     def timestamp(self, wall: Instant) -> str:
-        """Convert a time of the nodes' wall clocks to real time, and format it."""
-        return moment(self.shown(wall))
+        """Convert a time on the nodes' wall clocks to a formatted timestamp for clients."""
+        return format_api_timestamp(self.to_client_time(wall))
 
     def metadata(self, item: objects.StoredObject) -> Json:
-        """Return an object's id, version and times for the client."""
-        return metadata_json(item.id, item.meta, self.shown)
+        """Return an object's id, version and timestamps as Engine API JSON."""
+        return metadata_to_json(item.id, item.meta, self.to_client_time)
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 
     async def ask(
         self, message: control.Request | control.LocalRequest, expected: type[ResultT]
     ) -> ResultT:
-        """Send a request to the node; raise `Refusal` unless it is answered as expected."""
+        """Call the swarm's control API; raise `Refusal` if the response type is unexpected."""
         return expect_result(await self.send(message), expected)
 
     @abstractmethod
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
-        """Send a request to the node, and return its answer."""
+        """Send a control request to the node, and return its response."""
 
     @abstractmethod
     def follow(
         self, message: Value, *, is_endless: bool
     ) -> AsyncGenerator[control.Result | None, None]:
-        """Yield the parts of an answer. The caller recognises the last one, and closes this."""
+        """Send a streaming request to the swarm's control API, and yield the response messages.
+
+        The caller must detect the end of the stream and close the generator.
+        """
 
     @abstractmethod
     def require_manager(self) -> None:
@@ -184,20 +200,20 @@ class SwarmRequest(ABC):
 
     @abstractmethod
     def manager_address(self, node: str) -> str:
-        """Return the address and port at which a node accepts others."""
+        """Return the `address:port` on which a node listens for other swarm members."""
 
-    def hide(self, payload: bytes) -> bytes:
-        """Return what the swarm gets as the content of a secret or config."""
+    def mask_payload(self, payload: bytes) -> bytes:
+        """Return the data to store in the swarm for a secret or config; by default, `payload`."""
         return payload
 
     def has_secret_driver(self, name: str) -> bool:
-        """True if a plugin of this name provides secrets."""
+        """Return True if a secret driver plugin with this name is installed."""
         return False
 
 
 @dataclass(eq=False)
 class ApiRequest(SwarmRequest):
-    """A request to the engine of a simulated node."""
+    """An Engine API request to a simulated node."""
 
     engines: Engines
 
@@ -215,37 +231,43 @@ class ApiRequest(SwarmRequest):
 
     @property
     def node(self) -> Node:
-        """The node's process; raises `ApiError` if it doesn't run."""
+        """The node's running process. Raises `ApiError` if the node is down or paused."""
         node = self.engines.node(self.name)
         if node is None:
-            raise self.no_answer()
+            raise self.build_node_unavailable_error()
         return node
 
-    def no_answer(self) -> ApiError:
-        """Return the error for a node that is down."""
+    def build_node_unavailable_error(self) -> ApiError:
+        """Return the HTTP 503 error for a node that is down or paused."""
         return ApiError(503, f"The simulated node {self.name} is down or paused.")
 
-    def shown(self, wall: Instant) -> Instant:
-        return self.session.timestamps.shown(wall)
+    def to_client_time(self, wall: Instant) -> Instant:
+        return self.session.timestamps.to_client_time(wall)
 
     @property
     def is_read(self) -> bool:
-        """True if the request changes nothing."""
-        return self.http.method in ("GET", "HEAD") or _WATCHING.fullmatch(self.path) is not None
+        """True if the request is read-only."""
+        return (
+            self.http.method in ("GET", "HEAD")
+            or _READ_ONLY_POST_PATH.fullmatch(self.path) is not None
+        )
 
     @property
     def may_take_time(self) -> bool:
-        """False if the request must be answered while the clock stands still."""
+        """True if simulated time may pass during the request; False for reads at speed 0."""
         return self.session.speed != MANUAL or not self.is_read
 
     @property
     def now(self) -> Instant:
-        """The kernel's time. Its own `now` is a nanosecond later, and has no timestamp yet."""
+        """The current time on the simulation kernel's clock.
+
+        The kernel's own `now` is one nanosecond later, and has no client timestamp yet.
+        """
         return self.session.world.origin + self.session.now
 
     @property
     def wall(self) -> Instant:
-        """The time of the node's wall clock."""
+        """The current time on the node's wall clock."""
         return self.host.wall(self.now)
 
     def address(self, node: str) -> str:
@@ -254,8 +276,8 @@ class ApiRequest(SwarmRequest):
     def manager_address(self, node: str) -> str:
         return self.engines.manager_address(node)
 
-    def hide(self, payload: bytes) -> bytes:
-        return self.state.hide(payload)
+    def mask_payload(self, payload: bytes) -> bytes:
+        return self.state.mask_payload(payload)
 
     def has_secret_driver(self, name: str) -> bool:
         return name in self.session.runner.scenario.cluster.secret_drivers
@@ -267,53 +289,54 @@ class ApiRequest(SwarmRequest):
     def follow(
         self, message: Value, *, is_endless: bool
     ) -> AsyncGenerator[control.Result | None, None]:
-        assert isinstance(message, SubscribeLogs), "events are read from the node"
-        logs = TaskLogs(self.engines, self._leader_name(), message)
+        assert isinstance(message, SubscribeLogs), "only log subscriptions can be followed"
+        logs = TaskLogs(self.engines, self._get_leader_name(), message)
         return self.session.watch(logs.read, is_endless=is_endless)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
-        """Send a request to the node, and return its answer.
+        """Send a control request to the node, and return its response.
 
-        A read is taken from the leader's store directly if the node can reach the leader. Polling
-        clients then neither change the run's digest (a hash of its steps) nor fill the recording.
+        If the node can reach the leader, reads are served directly from the leader's store. As a
+        result, polling clients neither change the run's digest (a hash of its steps) nor fill the
+        recording.
         """
         if isinstance(message, control.Request) and not isinstance(message, control.UnlockSwarm):
             self.require_manager()
-            leader = self._leader()
+            leader = self._find_leader()
             try:
-                if leader is not None and (found := leader.read(message)) is not None:
-                    return found
+                if leader is not None and (response := leader.read(message)) is not None:
+                    return response
             except SimswarmError as error:
                 return control.CallFailed(error.code, error.message)
             if not self.may_take_time:
-                return self._unanswered()
+                return self._build_no_leader_error()
         result = await self.session.call(self.name, message, self.text)
         if result is None:
-            raise self.no_answer()
-        await self.session.spend(RETURN_TIME)
+            raise self.build_node_unavailable_error()
+        await self.session.simulate_latency(RETURN_TIME)
         return result
 
-    def _unanswered(self) -> control.CallFailed:
-        """Return the error with which a read ends if no leader can be reached in time."""
-        if self._leader_name() == self.name:
+    def _build_no_leader_error(self) -> control.CallFailed:
+        """Return the error for a read that can't reach a leader in time."""
+        if self._get_leader_name() == self.name:
             return control.CallFailed(NoQuorum.code, NO_LEADER_TEXT)
         return control.CallFailed(DeadlineExceeded.code, "context deadline exceeded")
 
-    def _leader_name(self) -> str:
-        """Return the node that this manager takes for the leader; else its own name."""
+    def _get_leader_name(self) -> str:
+        """Return the leader's name as known to this manager, falling back to the manager's name."""
         assert self.node.manager is not None
         return self.node.manager.replica.consensus.remote_leader or self.name
 
-    def _leader(self) -> ControlApi | None:
-        name = self._leader_name()
-        leader, view = self._peer(name), self.session.runner.simulation.view
+    def _find_leader(self) -> ControlApi | None:
+        name = self._get_leader_name()
+        leader, view = self._find_running_peer(name), self.session.runner.simulation.view
         if leader is None or leader.manager is None:
             return None
-        is_reachable = name == self.name or view.can_talk(self.name, name)
+        is_reachable = name == self.name or view.can_communicate(self.name, name)
         return leader.manager.control_api if is_reachable else None
 
-    def _peer(self, name: str) -> Node | None:
-        """Return a running node of the same swarm."""
+    def _find_running_peer(self, name: str) -> Node | None:
+        """Return the named node if it is running and in the same swarm; otherwise None."""
         own, other = self.node.credentials, self.engines.node(name)
         if own is None or other is None or other.credentials is None:
             return None
@@ -321,37 +344,40 @@ class ApiRequest(SwarmRequest):
 
     @property
     def store(self) -> Store | None:
-        """Some manager's store, for details that a real node gets with its tasks."""
-        peers = map(self._peer, (self.name, *self.node.lifecycle.config.managers))
+        """The Raft store of any running manager, or None if no manager is running.
+
+        It is used to look up data that a real node would have received with its task assignments.
+        """
+        peers = map(self._find_running_peer, (self.name, *self.node.lifecycle.config.managers))
         return next((peer.manager.store for peer in peers if peer and peer.manager), None)
 
 
 Handler: TypeAlias = Callable[[ApiRequest], Awaitable[Any]]
-"""Returns a response, a value to send as JSON, or None for an empty answer."""
+"""An endpoint handler. It returns a response, a value to send as JSON, or None for no body."""
 Routes: TypeAlias = Mapping[str, Handler]
-"""Handlers by method and path: `GET /nodes/{ref}`. The first one that matches is used."""
+"""The handlers by method and path, such as `GET /nodes/{ref}`. The first matching route wins."""
 SwarmHandler: TypeAlias = Callable[[SwarmRequest], Awaitable[Any]]
 SwarmRoutes: TypeAlias = Mapping[str, SwarmHandler]
-"""Routes that need nothing but the swarm's control API, and so serve a live swarm too."""
+"""Routes that only need the swarm's control API, and can therefore also serve a live swarm."""
 
 
 def json_response(value: object, status: int = 200) -> Response:
-    """Return a value as JSON."""
-    return Response(json_line(value), status, media_type="application/json")
+    """Return an HTTP response with `value` encoded as its JSON body."""
+    return Response(encode_json_line(value), status, media_type="application/json")
 
 
 def matches_pattern(name: str, pattern: str) -> bool:
-    """Search a name for a regular expression. An invalid one matches nothing, as in dockerd."""
-    validator = _compile(pattern)
+    """Return True if the regex `pattern` is found in `name`; False if the regex is invalid."""
+    validator = _compile_pattern(pattern)
     return validator is not None and validator.isinstance_python(name)
 
 
 @lru_cache(maxsize=16)
-def _compile(pattern: str) -> SchemaValidator | None:
-    """Use pydantic's engine: like Go's, and unlike Python's, it takes linear time."""
+def _compile_pattern(pattern: str) -> SchemaValidator | None:
+    """Compile a pattern with pydantic's regex engine, which runs in linear time like Go's."""
     # Go's `\w` is ASCII. With all of Unicode, repetitions soon exceed the engine's size limit.
     narrowed = re.sub(
-        r"\\.", lambda found: "[[:word:]]" if found[0] == r"\w" else found[0], pattern
+        r"\\.", lambda match: "[[:word:]]" if match[0] == r"\w" else match[0], pattern
     )
     try:
         return SchemaValidator(core_schema.str_schema(pattern=narrowed, regex_engine="rust-regex"))
@@ -360,23 +386,23 @@ def _compile(pattern: str) -> SchemaValidator | None:
 
 
 def resolve(kind: str, ref: str, items: Sequence[ObjectT]) -> ObjectT:
-    """Find an object by its id, else by its name, else by a prefix of its id.
+    """Look up an object by id, name or id prefix, in that order.
 
     Raises:
-        ApiError: there is none, or several.
+        ApiError: No object matches, or the reference is ambiguous.
     """
     fold = str.lower if kind in KINDS else str  # only secret and config names are case-insensitive
-    found = (
+    matches = (
         [item for item in items if item.id == ref]
-        or [item for item in items if fold(_name(item)) == fold(ref)]
+        or [item for item in items if fold(_get_object_name(item)) == fold(ref)]
         or [item for item in items if item.id.startswith(ref)]
     )
-    if len(found) > 1:
-        raise ApiError(400, f"{kind} {ref} is ambiguous ({len(found)} matches found)")
-    if not found:
+    if len(matches) > 1:
+        raise ApiError(400, f"{kind} {ref} is ambiguous ({len(matches)} matches found)")
+    if not matches:
         raise ApiError(404, f"{kind} {ref} not found")
-    return found[0]
+    return matches[0]
 
 
-def _name(item: objects.StoredObject) -> str:
+def _get_object_name(item: objects.StoredObject) -> str:
     return item.name if isinstance(item, objects.Node | objects.Task) else item.spec.name

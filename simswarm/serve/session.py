@@ -1,12 +1,12 @@
-"""Runs a simulation alongside real time, and records everything that clients do to it.
+"""Run a simulation alongside real time, and record every change that clients make to it.
 
 Invariants:
-    I1. Only `inject` changes the simulation, and only by a scenario event. Each event gets an
-        instant of its own at which nothing else is due, so a replay has no ties to break.
-    I2. The simulation runs in the event loop, in turns of about `TURN_SECONDS`. Handlers see it
-        between steps.
-    I3. A simulation that is behind its speed leaves clients as much time as it takes itself.
-    I4. At the speed `MANUAL`, only `advance` and writes move the clock.
+    I1. Only `inject` modifies the simulation, and only through a scenario event. Each event gets
+        its own instant, at which nothing else is scheduled, so a replay has no ties to break.
+    I2. The simulation runs in the event loop, in time slices (turns) of about `TURN_SECONDS`.
+        Handlers only observe it between simulation steps.
+    I3. A simulation that can't keep up with its speed leaves half of the real time to clients.
+    I4. At speed `MANUAL`, only `advance` and write requests move the clock.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Any, TypeVar
 
-from simswarm.runner.results.recorded_digest import digest_lines
-from simswarm.runner.runner import ScenarioRunner, require_swarm
-from simswarm.runner.state.variables import snapshot
-from simswarm.scenario.loading.load import load_interactive, load_locked
-from simswarm.scenario.loading.variables import used_variables, without_variables
-from simswarm.scenario.loading.write import in_words, written
+from simswarm.runner.results.recorded_digest import format_digest_lines
+from simswarm.runner.runner import ScenarioRunner, require_supported_scenario
+from simswarm.runner.state.variables import build_variables
+from simswarm.scenario.loading.load import load_interactive_scenario, load_locked
+from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
+from simswarm.scenario.loading.write import format_event_line, format_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.shipped import find_scenario
 from simswarm.serve.streams import POLL_SECONDS
@@ -43,55 +43,67 @@ DEFAULT_SCENARIO = "simswarm: 1\nname: session\n"
 MANUAL = 0.0
 """The speed at which only `advance` and the latency of writes move the clock."""
 MAX = math.inf
-"""The speed at which time only passes while a request waits."""
-FASTEST = 1e6
+"""The speed `max`, at which simulated time passes only while a request is waiting."""
+MAX_SPEED_FACTOR = 1e6
 TURN_SECONDS = 0.02
 STREAM_SPEED = 1000
-"""The limit of `MAX` while only streams are open; an idle swarm would age years in a minute."""
+"""The speed factor that is used at `MAX` while only streams are open.
+
+Without this limit, an idle swarm would age by years within a minute.
+"""
 LAG_LIMIT_SECONDS = 1.0
-"""A simulation that is further behind its speed doesn't try to catch up."""
+"""The maximum lag in real seconds; a simulation that lags more doesn't try to catch up."""
 WATCH_PERIOD: Duration = 250 * MILLISECOND
-"""Streams collect their parts at least this often, however fast time passes."""
+"""The interval in simulated time at which streams collect new data, regardless of the speed."""
 BACKLOG_LIMIT = 10_000
-"""Parts of a stream that wait for a slow client. Later ones may be lost, as in dockerd."""
+"""The number of stream items buffered for a slow client. Later items may be lost, as in dockerd."""
 
 
-def load_served(file: str | None, settings: Mapping[str, Any]) -> Scenario:
-    """Load a scenario to serve, with `cluster.commands` and `digests` on unless it sets them.
+def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scenario:
+    """Load the scenario to serve; `cluster.commands` and `cluster.digests` default to on.
 
     Raises:
-        ScenarioError: it is invalid, or describes no whole swarm.
+        ScenarioError: The scenario is invalid, or does not describe a full swarm.
     """
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
-    scenario = load_interactive(source, settings)
-    require_swarm(scenario)
+    scenario = load_interactive_scenario(source, settings)
+    require_supported_scenario(scenario)
     unset = {"commands", "digests"} - scenario.cluster.model_fields_set
     cluster = scenario.cluster.model_copy(update=dict.fromkeys(sorted(unset), True))
     return scenario.model_copy(update={"cluster": cluster})
 
 
 def parse_speed(text: str) -> float:
-    """Read `max` or a factor.
+    """Parse a simulation speed: `max`, or a factor such as `10` or `10x`.
 
     Raises:
-        ValueError: it is neither.
+        ValueError: The string is neither `max` nor a factor in the valid range.
     """
     if text == "max":
         return MAX
     with suppress(ValueError):
-        if 0 <= (factor := float(text.removesuffix("x"))) <= FASTEST:
+        if 0 <= (factor := float(text.removesuffix("x"))) <= MAX_SPEED_FACTOR:
             return factor
-    raise ValueError(f"expected 'max' or a factor from 0 to {FASTEST:,.0f}, found '{text}'")
+    raise ValueError(
+        f"expected 'max' or a speed factor between 0 and {MAX_SPEED_FACTOR:,.0f}, found '{text}'"
+    )
 
 
 class Session:
-    """A served simulation. `run` must be running for time to pass."""
+    """An interactive swarm simulation that Docker API clients can query and modify.
+
+    Simulated time advances only while the `run` coroutine is running.
+    """
 
     def __init__(self, scenario: Scenario, speed: float) -> None:
-        """Form the scenario's swarm. `speed`: simulated seconds per second, or `MAX`.
+        """Create the simulation, and bootstrap the swarm that the scenario describes.
+
+        Args:
+            scenario: The scenario to serve.
+            speed: Simulated seconds per real second, `MANUAL` or `MAX`.
 
         Raises:
-            FailedPrecondition: the scenario has `begin: converged`, and doesn't get there.
+            FailedPrecondition: The scenario has `begin: converged`, but the swarm doesn't converge.
         """
         self.runner = ScenarioRunner(scenario)
         self.runner.form()
@@ -105,26 +117,26 @@ class Session:
         events = self.runner.scenario.events
         self.event_ids = [event.id for event in events if event.id is not None]
         self.waiting: list[tuple[Event, bool]] = []
-        """Injected events with `after` or `when`, each with the last value of its trigger."""
-        self._number = len(events)
+        """The pending `after` and `when` events, each with the previous value of its trigger."""
+        self._event_count = len(events)
         self._used_variables: set[str] = set()
         self.joining = {event.join.node for event in events if event.join is not None}
-        """The nodes that events have let join, or will at a known time."""
+        """The names of the nodes that have a past or scheduled `join` event."""
         self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
-        self._spool.writelines(f"- {in_words(event)}\n" for event in events)
+        self._spool.writelines(f"- {format_event_line(event)}\n" for event in events)
         self._anchor = (time.monotonic(), 0)
-        """A real and a simulated time that correspond."""
+        """A real time and the corresponding simulated time, used to pace the simulation."""
         self.timestamps = Timestamps(self.wall)
         self._watchers: list[Callable[[], None]] = []
         self._next_watch: Instant = 0
         self._sleepers: list[tuple[Instant, int, asyncio.Future[None]]] = []
-        self._tickets = count()
+        self._sleeper_ids = count()
         self._calls = self._streams = 0
-        self._rush_until: Instant = 0
+        self._fast_forward_until: Instant = 0
         self._spent_until: Instant = 0
         self._wakeup = asyncio.Event()
         self.has_new_request = False
-        """Set by the server for each request, and cleared by the next turn that is behind."""
+        """A flag that the server sets on each request, so that a lagging simulation yields."""
 
     def close(self) -> None:
         """Delete the temporary file of the recording."""
@@ -134,71 +146,79 @@ class Session:
 
     @property
     def now(self) -> Instant:
-        """Nanoseconds since the swarm was up."""
+        """The simulated time since the swarm was formed, in nanoseconds."""
         return self.runner.end
 
     @property
     def wall(self) -> Instant:
-        """The time of a correct simulated wall clock."""
-        return self.world.wall_origin + self.now
+        """The current simulated wall-clock time, without any clock skew."""
+        return self.world.wall_clock_epoch + self.now
 
     def set_speed(self, speed: float) -> None:
-        """Go on at another speed."""
+        """Change the simulation speed from now on."""
         self.speed, self._anchor = speed, (time.monotonic(), self.now)
-        self._resume()
+        self._resume_clock()
 
-    def _resume(self) -> None:
+    def _resume_clock(self) -> None:
         self.timestamps.resume(self.wall)
         self._wakeup.set()
 
     def tick(self) -> None:
-        """Let a nanosecond pass, so that a change gets the real present as its timestamp."""
-        self._resume()
-        self._advance(self.now + 1)
+        """Advance simulated time by 1 ns, so that the next change gets an up-to-date timestamp."""
+        self._resume_clock()
+        self._advance_simulation(self.now + 1)
 
     @property
-    def _is_driven(self) -> bool:
-        """True if requests move the clock, and real time doesn't."""
+    def _is_request_driven(self) -> bool:
+        """True if the clock is driven by requests rather than by real time."""
         return self.speed in (MANUAL, MAX)
 
     async def run(self) -> None:
-        """Let time pass until cancelled."""
+        """Advance the simulation at the configured speed until the task is cancelled."""
         self._anchor = (time.monotonic(), self.now)
         while True:
             self._wakeup.clear()
-            is_behind = self._take_turn()
+            is_behind = self._run_time_slice()
             pause = TURN_SECONDS / 10 if self._calls or self._sleepers else TURN_SECONDS
-            stands_still = self.speed == MANUAL or (self.speed == MAX and not self._streams)
+            is_clock_stopped = self.speed == MANUAL or (self.speed == MAX and not self._streams)
             if is_behind:
-                # A request needs several rounds of the event loop; each would wait for a turn.
-                is_asked, self.has_new_request = self.has_new_request, False
-                await asyncio.sleep(TURN_SECONDS if is_asked else 0)
+                # Pause for a new request: it needs several event loop iterations, and each
+                # of them would otherwise wait for a full time slice.
+                has_request, self.has_new_request = self.has_new_request, False
+                await asyncio.sleep(TURN_SECONDS if has_request else 0)
                 continue
             with suppress(TimeoutError):
-                async with asyncio.timeout(None if stands_still else pause):
+                async with asyncio.timeout(None if is_clock_stopped else pause):
                     await self._wakeup.wait()
 
-    def _take_turn(self) -> bool:
-        """Advance towards the time that is due; return True if there is more to do."""
+    def _run_time_slice(self) -> bool:
+        """Run the simulation for one time slice; return True if it is still behind its target."""
         start = time.monotonic()
-        end = max(self._due(start), self._rush_until, self._spent_until if self._is_driven else 0)
+        end = max(
+            self._compute_target_simulated_time(start),
+            self._fast_forward_until,
+            self._spent_until if self._is_request_driven else 0,
+        )
         must_pause = False
-        while self.now < end or (self._is_driven and self._calls):
+        while self.now < end or (self._is_request_driven and self._calls):
             if must_pause:
                 return True
             limits = [max(self.world.env.next_due() - self.world.origin, self.now + MILLISECOND)]
-            limits += [self._sleepers[0][0]] if self._sleepers else []
-            limits += [end] if end > self.now else []
+            if self._sleepers:
+                limits.append(self._sleepers[0][0])
+            if end > self.now:
+                limits.append(end)
             sleepers = len(self._sleepers)
-            self._advance(int(min(limits)))
+            self._advance_simulation(int(min(limits)))
             if self.waiting:
-                self._fire_waiting()
-            # A sleeper must go on at its own time, not at the end of an `advance`.
-            has_woken = len(self._sleepers) < sleepers and self.now < self._rush_until
+                self._fire_triggered_events()
+            # A sleeping coroutine must resume at its wake-up time, not at the end of an `advance`.
+            has_woken = len(self._sleepers) < sleepers and self.now < self._fast_forward_until
             must_pause = has_woken or time.monotonic() - start > TURN_SECONDS
         return False
 
-    def _due(self, real: float) -> Instant:
+    def _compute_target_simulated_time(self, real: float) -> Instant:
+        """Return the simulated time that the session should have reached at a given real time."""
         if self.speed == MANUAL:
             return self.now
         if self.speed == MAX:
@@ -209,9 +229,9 @@ class Session:
             self._anchor, due = (real, self.now), self.now
         return due
 
-    def _advance(self, to: Instant) -> None:
+    def _advance_simulation(self, to: Instant) -> None:
         self.runner.advance(to)
-        self.timestamps.follow(self.wall)
+        self.timestamps.record_progress(self.wall)
         if to >= self._next_watch:
             self._next_watch = to + WATCH_PERIOD
             for collect in self._watchers:
@@ -222,41 +242,43 @@ class Session:
                 sleeper.set_result(None)
 
     async def sleep(self, span: Duration) -> None:
-        """Wait until a span of simulated time has passed, without making it pass."""
+        """Wait until `span` of simulated time has passed, without advancing the clock."""
         if span > 0:
             sleeper = asyncio.get_running_loop().create_future()
-            heappush(self._sleepers, (self.now + span, next(self._tickets), sleeper))
+            heappush(self._sleepers, (self.now + span, next(self._sleeper_ids), sleeper))
             await sleeper
 
     async def advance(self, span: Duration) -> None:
-        """Let a span of time pass as fast as possible, whatever the speed."""
+        """Advance the clock by `span` as fast as possible, regardless of the speed setting."""
         end = self.now + span
-        while self.now < end:  # in parts, so that time stops soon after a cancellation
+        while self.now < end:  # in chunks, so that the clock stops soon after a cancellation
             part = min(end - self.now, 60 * SECOND)
-            self._rush_until = max(self._rush_until, self.now + part)
-            self._resume()
+            self._fast_forward_until = max(self._fast_forward_until, self.now + part)
+            self._resume_clock()
             await self.sleep(part)
 
-    async def spend(self, span: Duration) -> None:
-        """Let a request take a span of simulated time."""
+    async def simulate_latency(self, span: Duration) -> None:
+        """Simulate request latency: wait for `span`, and advance the clock if requests drive it."""
         self._spent_until = max(self._spent_until, self.now + span)
         self._wakeup.set()
         await self.sleep(span)
 
     async def wait(self, span: Duration) -> None:
-        """Let a stream wait for a span of simulated time."""
+        """Wait for `span` of simulated time on behalf of a streaming response."""
         if self.speed == MAX:
-            await self.spend(span)
+            await self.simulate_latency(span)
         else:
-            with self.streaming():
+            with self.keep_clock_running():
                 await self.sleep(span)
 
     async def watch(
         self, read: Callable[[], Iterable[PartT]], *, is_endless: bool
     ) -> AsyncGenerator[PartT, None]:
-        """Yield what `read` returns, now and as time passes, until the caller closes this.
+        """Call `read` periodically in simulated time, and yield the items that it returns.
 
-        `read` must not change the simulation. `is_endless`: keep time running at `MAX`.
+        Args:
+            read: A callback that returns the new items. It must not modify the simulation.
+            is_endless: True to keep the clock running at speed `MAX` while the generator is open.
         """
         parts = list(read())
 
@@ -266,7 +288,7 @@ class Session:
 
         self._watchers.append(collect)
         try:
-            with self.streaming() if is_endless else nullcontext():
+            with self.keep_clock_running() if is_endless else nullcontext():
                 while True:
                     ready, parts = parts, []
                     for part in ready:
@@ -277,8 +299,8 @@ class Session:
             self._watchers.remove(collect)
 
     @contextmanager
-    def streaming(self) -> Iterator[None]:
-        """Keep time running for a request that waits for an unknown time."""
+    def keep_clock_running(self) -> Iterator[None]:
+        """Return a context manager that keeps simulated time advancing during a long wait."""
         self._streams += 1
         self._wakeup.set()
         try:
@@ -290,15 +312,18 @@ class Session:
 
     @property
     def event_count(self) -> int:
-        """The number of recorded events, which is the number of the next one."""
-        return self._number
+        """The number of recorded events, which is also the index of the next event."""
+        return self._event_count
 
     def inject(self, event: Event, at: Instant | None = None) -> None:
-        """Fire an event now, or schedule it for a later time. One with `every` starts now."""
-        self._resume()
+        """Inject a scenario event into the running simulation, immediately or at the time `at`.
+
+        A periodic event starts at its own start time, or immediately if that time has passed.
+        """
+        self._resume_clock()
         while self.world.env.next_due() <= self.world.now:
-            self._advance(self.now + 1)
-        now, number = self.now + 1, self._number
+            self._advance_simulation(self.now + 1)
+        now, number = self.now + 1, self._event_count
         timed: dict[str, object]
         if event.every is not None:
             start = max(now, event.every.start)
@@ -306,98 +331,116 @@ class Session:
         else:
             timed = {"at": max(now, at or 0), "after": None, "when": None}
         if timed.get("at") != now:
-            self._add(Event.model_validate({"at": f"{now}ns", "note": f"{event.verb} is planned"}))
-        self._add(event.model_copy(update=timed))
-        self._advance(now)
+            self._record_event(
+                Event.model_validate({"at": f"{now}ns", "note": f"{event.verb} is planned"})
+            )
+        self._record_event(event.model_copy(update=timed))
+        self._advance_simulation(now)
         if event.call is not None:
             self.runner.simulation.timeline.forget(number)
         elif event.id is not None:
             self.event_ids.append(event.id)
 
     def await_trigger(self, event: Event) -> None:
-        """Inject an event when its `after` or `when` is due; it is recorded with that time."""
-        self.waiting.append((event, event.when is not None and self._is_triggered(event)))
-        self._fire_waiting()
+        """Queue an event until its trigger (`after` or `when`) fires; only then is it recorded."""
+        self.waiting.append((event, event.when is not None and self._is_event_triggered(event)))
+        self._fire_triggered_events()
 
-    def _is_triggered(self, event: Event) -> bool:
+    def _is_event_triggered(self, event: Event) -> bool:
         view = self.runner.simulation.view
         if event.when is not None:
-            return event.when.evaluate({**snapshot(view), "time": self.now / SECOND})
-        return event.after is not None and view.event_times.moment(event.after) is not None
+            return event.when.evaluate({**build_variables(view), "time": self.now / SECOND})
+        return event.after is not None and view.event_times.resolve_time(event.after) is not None
 
-    def _fire_waiting(self) -> None:
-        states = [(event, held, self._is_triggered(event)) for event, held in self.waiting]
-        self.waiting = [(event, holds) for event, held, holds in states if held or not holds]
+    def _fire_triggered_events(self) -> None:
+        """Fire the pending events whose trigger has changed from false to true."""
+        states = [
+            (event, was_true, self._is_event_triggered(event)) for event, was_true in self.waiting
+        ]
+        self.waiting = [
+            (event, is_true) for event, was_true, is_true in states if was_true or not is_true
+        ]
         times = self.runner.simulation.view.event_times
-        for event in (due := [event for event, held, holds in states if holds and not held]):
-            self.inject(event, None if event.after is None else times.moment(event.after))
+        due = [event for event, was_true, is_true in states if is_true and not was_true]
+        for event in due:
+            self.inject(event, None if event.after is None else times.resolve_time(event.after))
         if due:
-            self._fire_waiting()  # others may wait for these
+            self._fire_triggered_events()  # The fired events may trigger other pending events.
 
-    def _add(self, event: Event) -> None:
-        self._spool.write(f"- {in_words(event)}\n")
+    def _record_event(self, event: Event) -> None:
+        self._spool.write(f"- {format_event_line(event)}\n")
         if event.join is not None:
             self.joining.add(event.join.node)
-        self._used_variables |= used_variables((), [event])
-        self.runner.simulation.inject(self._number, event)
-        self._number += 1
+        self._used_variables |= find_used_variables((), [event])
+        self.runner.simulation.inject(self._event_count, event)
+        self._event_count += 1
 
     async def call(self, node: str, request: Value, text: str) -> Result | None:
-        """Send a request to a node, and return its answer; None if the node doesn't answer."""
-        answers, number = asyncio.Queue[Result | None](), self._number
+        """Send a request to a node; return its response, or None if the node doesn't respond."""
+        responses, number = asyncio.Queue[Result | None](), self._event_count
 
         def receive(result: Result | None) -> None:
             self._calls -= 1
             del self._listeners[number]
-            answers.put_nowait(result)
+            responses.put_nowait(result)
 
         self._listeners[number] = receive
         self._calls += 1
         call = actions.Call(node=node, text=text, request=request)
         self.inject(Event.model_construct(id=None, call=call))
-        return await answers.get()
+        return await responses.get()
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
     @property
     def base_scenario(self) -> Scenario:
-        """The served scenario, without the settings of nodes that no event has added so far."""
+        """The scenario being served, without the settings of nodes that aren't added yet."""
         scenario = self.runner.scenario
         known = self.joining | self.world.hosts.keys()
         nodes = {name: node for name, node in scenario.cluster.nodes.items() if name in known}
         cluster = scenario.cluster.model_copy(update={"nodes": nodes})
         return scenario.model_copy(update={"cluster": cluster})
 
-    def recorded_scenario(self) -> Scenario:
-        """Return the session so far, with the variables and nodes that later events may need."""
-        recorded, variables = load_locked(self._write({})), self.runner.scenario.all_variables
+    def build_recorded_scenario(self) -> Scenario:
+        """Return a scenario that replays the session up to now.
+
+        The original variables and node settings are kept, because later events may refer to them.
+        """
+        recorded, variables = (
+            load_locked(self._serialize_scenario({})),
+            self.runner.scenario.all_variables,
+        )
         unused = variables.keys() - recorded.env.keys()
         kept = {"env": variables, "cluster": self.runner.scenario.cluster}
-        return without_variables(recorded.model_copy(update=kept), unused)
+        return exclude_unused_variables(recorded.model_copy(update=kept), unused)
 
     def recording(self) -> str:
-        """Return the session so far as a scenario file.
+        """Return the session so far as the text of a scenario file.
 
-        Events that have failed or are still to come get `may_fail`, so that the file can pass.
+        Events that have failed or have not fired yet are marked `may_fail`, so that the replay can
+        pass.
         """
         failures = self.runner.simulation.find_failed_events()
-        return self._write(
+        return self._serialize_scenario(
             {
                 failure.number: failure.event.model_copy(update={"may_fail": True})
                 for failure in failures
             }
         )
 
-    def _write(self, replacements: Mapping[int, Event]) -> str:
+    def _serialize_scenario(self, replacements: Mapping[int, Event]) -> str:
         scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
         unused = scenario.origin.unused_variables.keys() - self._used_variables
-        scenario = without_variables(scenario, unused)
-        head = written(scenario, "A session of `simswarm serve`. `simswarm run` repeats it.")
+        scenario = exclude_unused_variables(scenario, unused)
+        head = format_scenario(
+            scenario, "A session of `simswarm serve`. Replay it with `simswarm run`."
+        )
         self._spool.seek(0)
         events = "".join(
-            f"- {in_words(replacements[number])}\n" if number in replacements else line
+            f"- {format_event_line(replacements[number])}\n" if number in replacements else line
             for number, line in enumerate(self._spool)
         )
-        return f"{head}until: {format_duration(self.now)}\n{digest_lines(self.world.digest)}" + (
-            f"events:\n{events}" if events else ""
+        return (
+            f"{head}until: {format_duration(self.now)}\n{format_digest_lines(self.world.digest)}"
+            + (f"events:\n{events}" if events else "")
         )

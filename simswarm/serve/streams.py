@@ -1,4 +1,4 @@
-"""Answers that come in parts: chunked ones, and connections that are taken over from HTTP."""
+"""Streaming HTTP responses: chunked responses and hijacked connections."""
 
 from __future__ import annotations
 
@@ -20,31 +20,31 @@ STDOUT, STDERR, ENGINE_ERROR = 1, 2, 3
 Chunks = AsyncGenerator[bytes, None]
 
 
-def json_line(value: object) -> bytes:
+def encode_json_line(value: object) -> bytes:
     """Encode a value as one line of JSON."""
     return msgspec.json.encode(value) + b"\n"
 
 
 def frame(stream: int, data: bytes, *, tty: bool) -> bytes:
-    """Encode output of a container: with Docker's header, or as a terminal shows it."""
+    """Encode container output with Docker's multiplexing header, or with CRLF for a TTY."""
     return data.replace(b"\n", b"\r\n") if tty else struct.pack(">BxxxI", stream, len(data)) + data
 
 
-async def while_connected(http: Request, work: Awaitable[Any]) -> Any:
-    """Await something; cancel it and raise `ClientDisconnect` if the client leaves first."""
-    task, departure = asyncio.ensure_future(work), asyncio.ensure_future(http.receive())
+async def run_until_disconnect(http: Request, work: Awaitable[Any]) -> Any:
+    """Await `work`; cancel it and raise `ClientDisconnect` if the client disconnects first."""
+    task, disconnect = asyncio.ensure_future(work), asyncio.ensure_future(http.receive())
     try:
-        await asyncio.wait((task, departure), return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait((task, disconnect), return_when=asyncio.FIRST_COMPLETED)
         if not task.done():
             raise ClientDisconnect
         return task.result()
     finally:
         task.cancel()
-        departure.cancel()
+        disconnect.cancel()
 
 
 class Stream(StreamingResponse):
-    """A chunked answer whose source is closed as soon as the client leaves."""
+    """A chunked response that closes its generator as soon as the client disconnects."""
 
     def __init__(self, chunks: Chunks, media_type: str | None = None) -> None:
         super().__init__(chunks, media_type=media_type)
@@ -56,15 +56,15 @@ class Stream(StreamingResponse):
 
 
 class RawStream(Response):
-    """The answer of `exec` and `attach`: raw bytes in both directions.
+    """The response to `exec` and `attach`: a hijacked connection with raw bytes in both directions.
 
-    ASGI has no such upgrade. `server.py` provides `hijack` in the state of each connection.
+    ASGI does not support this upgrade, so `listener.py` adds `hijack` to each connection's state.
     """
 
     def __init__(
         self, handler: Callable[[asyncio.StreamReader], Chunks], media_type: str | None
     ) -> None:
-        """`handler` gets the client's input and yields the output; an empty chunk sends nothing."""
+        """Wrap a handler that reads the client's input and yields output, which may be empty."""
         super().__init__()
         self._handler = handler
         self._type = media_type or "application/vnd.docker.raw-stream"
@@ -83,14 +83,14 @@ class RawStream(Response):
                     async for chunk in chunks:
                         writer.write(chunk)
                         await writer.drain()
-                        if _is_gone(writer):
+                        if _is_disconnected(writer):
                             break
         finally:
             writer.close()
 
 
-def _is_gone(writer: asyncio.StreamWriter) -> bool:
-    """Tell a client that has left from one that has only closed its input."""
+def _is_disconnected(writer: asyncio.StreamWriter) -> bool:
+    """Return True if the client has disconnected, rather than only closed its write side."""
     if writer.is_closing():
         return True
     poller = select.poll()

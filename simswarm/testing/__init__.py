@@ -1,4 +1,4 @@
-"""Tests of swarms: a pytest plugin, hypothesis strategies, and a state machine.
+"""Tools for testing with simulated swarms: a pytest plugin, and property-based testing support.
 
     from simswarm.testing import scenarios, simulate, faults, SwarmMachine
 
@@ -12,30 +12,20 @@ scenario), `failures` (the report of a failed test), `drawn_faults`, `strategies
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from simswarm.serve.api_faults import ToolRequest
-    from simswarm.testing.docker_swarm import DockerSwarm, SteeringFailed
-    from simswarm.testing.drawn_faults import faults
-    from simswarm.testing.machine import SwarmMachine
-    from simswarm.testing.profile import SETTINGS
-    from simswarm.testing.recorded import RecordedCluster
-    from simswarm.testing.strategies import scenarios, simulate
+    from simswarm.serve.api_faults import ToolRequest as ToolRequest
+    from simswarm.testing.docker_swarm import DockerSwarm as DockerSwarm
+    from simswarm.testing.docker_swarm import SimulationControlError as SimulationControlError
+    from simswarm.testing.drawn_faults import faults as faults
+    from simswarm.testing.machine import SwarmMachine as SwarmMachine
+    from simswarm.testing.profile import SETTINGS as SETTINGS
+    from simswarm.testing.recorded import RecordedCluster as RecordedCluster
+    from simswarm.testing.strategies import scenarios as scenarios
+    from simswarm.testing.strategies import simulate as simulate
 
-__all__ = [
-    "SETTINGS",
-    "DockerSwarm",
-    "RecordedCluster",
-    "SteeringFailed",
-    "SwarmMachine",
-    "ToolRequest",
-    "faults",
-    "scenarios",
-    "simulate",
-]
-
-_HOMES = {
+_MODULES = {
     "SETTINGS": "simswarm.testing.profile",
     "DockerSwarm": "simswarm.testing.docker_swarm",
-    "SteeringFailed": "simswarm.testing.docker_swarm",
+    "SimulationControlError": "simswarm.testing.docker_swarm",
     "ToolRequest": "simswarm.serve.api_faults",
     "RecordedCluster": "simswarm.testing.recorded",
     "SwarmMachine": "simswarm.testing.machine",
@@ -45,20 +35,39 @@ _HOMES = {
 }
 
 
+_HYPOTHESIS_NAMES = ("SETTINGS", "SwarmMachine", "faults", "scenarios", "simulate")
+_SERVE_NAMES = ("DockerSwarm", "SimulationControlError")
+
+
+def _list_importable_public_names() -> list[str]:
+    """Return the public names whose extra is installed; `help` and `import *` load all of them."""
+    from simswarm.extras import EXTRAS, is_installed
+
+    names = set(_MODULES)
+    if not is_installed("hypothesis"):
+        names.difference_update(_HYPOTHESIS_NAMES)
+    serve_packages = [package for package, extra in EXTRAS.items() if extra in ("serve", "live")]
+    if not all(map(is_installed, serve_packages)):
+        names.difference_update(_SERVE_NAMES)
+    return sorted(names)
+
+
 def __getattr__(name: str) -> Any:
     """Load a public name when it is first used."""
-    home = _HOMES.get(name)
-    if home is None:
+    if name == "__all__":  # computed on demand, because every pytest session imports this package
+        return _list_importable_public_names()
+    module = _MODULES.get(name)
+    if module is None:
         raise AttributeError(f"module 'simswarm.testing' has no attribute {name!r}")
     from importlib import import_module
 
     from simswarm.extras import needed_by
 
-    with needed_by("simswarm.testing"):
-        if name in ("SwarmMachine", "faults", "scenarios", "simulate"):
-            import_module(_HOMES["SETTINGS"])  # registers the hypothesis profile
-        return getattr(import_module(home), name)
+    with needed_by(f"simswarm.testing.{name}"):
+        if name in _HYPOTHESIS_NAMES:
+            import_module(_MODULES["SETTINGS"])  # registers the hypothesis profile
+        return getattr(import_module(module), name)
 
 
 def __dir__() -> list[str]:
-    return sorted([*globals(), *__all__])
+    return sorted([*globals(), "__all__", *_list_importable_public_names()])

@@ -10,22 +10,24 @@ from simswarm.files.problems import did_you_mean
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError
 
-_OF_SCENARIO = ("seed", "stack", "env", "images", "begin")
-"""Settings at the top of a scenario; the others belong to its `cluster`."""
-_OF_FIXTURES = ("seeds", "scenario", "speed")
-"""Arguments of a marker that are no settings of a scenario."""
+_SCENARIO_KEYS = ("seed", "stack", "env", "images", "begin")
+"""The top-level scenario settings. All other settings belong under `cluster`."""
+_FIXTURE_KEYS = ("seeds", "scenario", "speed")
+"""The marker arguments that configure the fixtures rather than the scenario."""
 
 
-def stack_setting(stack: str | Path | Mapping[str, Any] | None) -> str | Mapping[str, Any] | None:
-    """Return a stack as a scenario's `stack` takes it."""
+def convert_stack_argument(
+    stack: str | Path | Mapping[str, Any] | None,
+) -> str | Mapping[str, Any] | None:
+    """Convert a stack argument to a value for a scenario's `stack` key."""
     return str(stack) if isinstance(stack, Path) else stack
 
 
-def as_overrides(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a test's settings as `--set` names them."""
+def settings_to_overrides(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a test's keyword settings to overrides, keyed by path as in `--set`."""
     return {
-        key if key in _OF_SCENARIO else f"cluster.{key}": (
-            stack_setting(value) if key == "stack" else value
+        key if key in _SCENARIO_KEYS else f"cluster.{key}": (
+            convert_stack_argument(value) if key == "stack" else value
         )
         for key, value in settings.items()
         if value is not None
@@ -36,11 +38,11 @@ def check_marker_keys(keys: Iterable[str], place: str) -> None:
     """Check the names of a marker's arguments.
 
     Raises:
-        ScenarioError: one of them is unknown.
+        ScenarioError: An argument name is unknown.
     """
-    of_cluster = (field.alias or name for name, field in Cluster.model_fields.items())
-    known = [*_OF_SCENARIO, *_OF_FIXTURES, *of_cluster]
+    cluster_keys = (field.alias or name for name, field in Cluster.model_fields.items())
+    known = [*_SCENARIO_KEYS, *_FIXTURE_KEYS, *cluster_keys]
     for key in keys:
         if key not in known:
-            hint = did_you_mean(key, known) or f"there are {', '.join(known)}"
+            hint = did_you_mean(key, known) or f"expected one of {', '.join(known)}"
             raise ScenarioError(f"{place}: error[E101]: unknown key '{key}'; {hint}")

@@ -1,11 +1,11 @@
-"""A simulated swarm behind the Docker Engine API, for the tests of a tool that uses that API.
+"""Serves a simulated swarm over the Docker Engine API, for testing tools that use that API.
 
-The server runs in a thread, so a test may block, run an event loop, or start `docker`. Steering
-goes through a socket, as for any other client.
+The server runs in a thread, so a test may block, run an event loop, or start `docker`. Simulation
+control requests go through a socket, as they do for any other client.
 
 Invariants:
-    I1. `problems` reports a violated invariant and any exception in the server, even if the tool
-        has handled the error that it got.
+    I1. `problems` reports violated invariants and exceptions in the server, even if the tool
+        under test has handled the resulting error.
 """
 
 from __future__ import annotations
@@ -24,78 +24,82 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from simswarm.files.problems import errors_at
+from simswarm.files.problems import attribute_errors_to_call
 from simswarm.runner.premises import MAY_FAIL_HINT
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
-from simswarm.scenario.loading.write import in_words
+from simswarm.scenario.loading.write import format_event_line
 from simswarm.scenario.model import Scenario
 from simswarm.serve.api_faults import Kind, ToolRequest
-from simswarm.serve.server import Addresses, Server, node_socket, steering_socket
-from simswarm.serve.session import Session, load_served, parse_speed
+from simswarm.serve.server import ListenAddresses, Server, control_socket, node_socket
+from simswarm.serve.session import Session, load_served_scenario, parse_speed
 from simswarm.serve.streams import POLL_SECONDS
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
-from simswarm.testing.arguments import as_overrides
+from simswarm.testing.arguments import settings_to_overrides
 
 ResultT = TypeVar("ResultT")
 
-LONGEST_FOLDER = 50
-"""Bytes of the folder for temporary files. A socket's whole path may have only 103 on macOS."""
+MAX_TEMP_DIR_LENGTH = 50
+"""The maximum length of the temporary directory's path, in bytes. macOS limits a socket's path to
+103 bytes.
+"""
 
 
-class SteeringFailed(SimswarmError):
-    """The swarm has refused an order of the test, or the order had no effect."""
+class SimulationControlError(SimswarmError):
+    """A request to control the simulation was refused, or an event failed to take effect."""
 
 
 class DockerSwarm:
-    """A swarm with a manual clock that serves the Engine API until `close`, or the end of `with`.
+    """A simulated swarm that serves the Docker Engine API on a Unix socket.
 
-    The pytest fixture `docker_swarm` is one. Steering methods raise `SteeringFailed`. The end of
-    `with` raises `AssertionError` if there are `problems`.
+    By default the clock is manual: time passes only in `advance`. The pytest fixture `docker_swarm`
+    provides an instance. The server runs until `close` is called or the `with` block ends. Leaving
+    the block raises `AssertionError` if `problems` reports any. Methods that control the simulation
+    raise `SimulationControlError` if the request fails.
     """
 
     def __init__(
         self, scenario: str | Path | None = None, *, speed: float | str = 0, **settings: Any
     ) -> None:
-        """Form a swarm, and serve it.
+        """Form a swarm, and start the server.
 
         Args:
-            scenario: A scenario file or the name of a shipped one; else 3 managers and 3 workers.
-                Its stacks are deployed, its events must take effect, and its expectations must
-                pass by the end of the test.
-            speed: As for `set_speed`.
-            settings: What `simswarm.Cluster` takes: `workers`, `engine`, `seed`, `stack`, …
+            scenario: The path of a scenario file, or the name of a built-in scenario. Its stacks
+                are deployed, its events must take effect, and its expectations must pass by the end
+                of the test. The default is an empty swarm of 3 managers and 3 workers.
+            speed: The initial clock speed; see `set_speed`.
+            **settings: Arguments of `simswarm.Cluster`, such as `workers`, `seed` or `stack`.
 
         Raises:
-            ScenarioError: the scenario or a setting is invalid.
+            ScenarioError: The scenario or a setting is invalid.
         """
         try:
             factor = parse_speed(str(speed))
         except ValueError as error:
             raise ScenarioError(f"speed: {error}") from None
-        with errors_at("DockerSwarm()"):
-            loaded = load_served(
-                None if scenario is None else str(scenario), as_overrides(settings)
+        with attribute_errors_to_call("DockerSwarm()"):
+            loaded = load_served_scenario(
+                None if scenario is None else str(scenario), settings_to_overrides(settings)
             )
         self.requests: list[ToolRequest] = []
-        """All requests to the Engine API so far, without steering. The test may clear the list."""
+        """The Engine API requests so far, excluding simulation control. A test may clear it."""
         self._bugs: list[str] = []
         self._reported_events: set[int] = set()
-        """The numbers of the events whose failure the test has seen as an exception."""
+        """The indices of the failed events that were already raised as exceptions."""
         self._replay: tuple[Scenario, Run] | None = None
         self._final_problems: list[str] | None = None
         with ExitStack() as cleanup:
             self._session = cleanup.enter_context(closing(Session(loaded, factor)))
-            is_short = len(os.fsencode(tempfile.gettempdir())) <= LONGEST_FOLDER
+            is_short = len(os.fsencode(tempfile.gettempdir())) <= MAX_TEMP_DIR_LENGTH
             folder = tempfile.TemporaryDirectory(
                 prefix="simswarm-", dir=None if is_short else "/tmp"
             )
             self._folder = Path(cleanup.enter_context(folder))
             self._main = self._folder / "docker.sock"
-            self._server = Server(self._session, Addresses(self._main, self._folder))
+            self._server = Server(self._session, ListenAddresses(self._main, self._folder))
             self._server.engines.requests = self.requests
             started = Future[asyncio.AbstractEventLoop]()
-            self._thread = threading.Thread(target=self._serve, args=(started,), daemon=True)
+            self._thread = threading.Thread(target=self._run_server, args=(started,), daemon=True)
             self._thread.start()
             self._loop = started.result()
             self._cleanup = cleanup.pop_all()
@@ -111,24 +115,26 @@ class DockerSwarm:
         if kind is None and (problems := self.problems()):
             raise AssertionError("\n".join(problems))
 
-    def _serve(self, started: Future[asyncio.AbstractEventLoop]) -> None:
+    def _run_server(self, started: Future[asyncio.AbstractEventLoop]) -> None:
         with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
             loop = runner.get_loop()
-            loop.set_exception_handler(lambda _, context: self._note_bug(context))
+            loop.set_exception_handler(lambda _, context: self._record_server_exception(context))
             serving = loop.create_task(self._server.serve(lambda: started.set_result(loop)))
             loop.run_until_complete(asyncio.wait([serving]))
             if (error := serving.exception()) is not None:
-                self._note_bug({"message": "the server has stopped", "exception": error})
+                self._record_server_exception(
+                    {"message": "the server has stopped", "exception": error}
+                )
                 if not started.done():
                     started.set_exception(error)
 
-    def _note_bug(self, context: Mapping[str, Any]) -> None:
+    def _record_server_exception(self, context: Mapping[str, Any]) -> None:
         error = context.get("exception")
         lines = [] if error is None else traceback.format_exception(error)
         self._bugs.append("".join([f"{context['message']}\n", *lines]).rstrip())
 
     def close(self) -> None:
-        """Cut all connections, and remove the sockets."""
+        """Stop the server, close all connections, and remove the sockets."""
         if not self._server.has_ended:
             self._loop.call_soon_threadsafe(self._server.stop)
         self._thread.join()
@@ -139,88 +145,137 @@ class DockerSwarm:
 
     @property
     def docker_host(self) -> str:
-        """The address for `DOCKER_HOST`. It answers as m1, or as another manager if m1 is down."""
+        """The address for `DOCKER_HOST`, served by m1, or by another manager if m1 is down."""
         return f"unix://{self._main}"
 
     def host_of(self, node: str) -> str:
-        """Return the address of one node. It refuses connections while that node is down."""
+        """Return the `DOCKER_HOST` address of a node.
+
+        Connections to this address are refused while the node is down.
+
+        Args:
+            node: The node's name, such as `"w1"`.
+
+        Raises:
+            SimulationControlError: The node does not exist.
+        """
         if node not in self._session.world.hosts:
-            raise SteeringFailed(f"there is no node {node}")
+            raise SimulationControlError(f"the swarm has no node named {node}")
         return f"unix://{node_socket(self._folder, node)}"
 
-    # ── steering ─────────────────────────────────────────────────────────────────────────────
+    # ── simulation control ───────────────────────────────────────────────────────────────────
 
     @property
     def now(self) -> float:
-        """Simulated seconds since the swarm was up."""
+        """The simulated time, in seconds since the swarm was formed."""
         return self._session.now / 1e9
 
     def status(self) -> dict[str, Any]:
-        """Return `time`, `speed`, `digest`, `leader`, `converged`, `violations` and `failures`."""
-        return dict(self._steer("GET", "status"))
+        """Return the state of the simulation as a dictionary.
+
+        The keys are `time`, `speed`, `digest`, `leader`, `converged`, `violations` and `failures`.
+        """
+        return dict(self._send_control_request("GET", "status"))
 
     def advance(self, by: str | float | None = None, *, until: str | float | None = None) -> None:
-        """Let time pass: `advance("30s")`, `advance(until="5m")` or `advance(until="converged")`.
+        """Advance the simulated clock.
 
-        Numbers are seconds. This also raises if an event that was planned has failed.
+        Args:
+            by: The duration to advance by: a string such as `"30s"`, or a number of seconds.
+            until: The time to advance to, in the same forms, or `"converged"` to advance until the
+                swarm has converged.
+
+        Raises:
+            SimulationControlError: The request is refused, or a scheduled event has failed.
         """
-        given = {key: _duration(at) for key, at in (("by", by), ("until", until)) if at is not None}
-        self._steer("POST", "advance", given)
+        body = {
+            key: _format_duration_argument(at)
+            for key, at in (("by", by), ("until", until))
+            if at is not None
+        }
+        self._send_control_request("POST", "advance", body)
         self._raise_new_failures()
 
     def inject(self, event: Mapping[str, Any]) -> list[str]:
-        """Fire an event of a scenario, such as `{"crash": "w1"}`, and return its warnings."""
+        """Inject a fault or another scenario event.
+
+        Args:
+            event: An event in scenario syntax, such as `{"crash": "w1"}`.
+
+        Returns:
+            The warnings that the event caused.
+
+        Raises:
+            SimulationControlError: The event is invalid or fails, or an earlier event has failed.
+        """
         self._raise_new_failures()
         first = self._session.event_count
         try:
-            return list(self._steer("POST", "inject", event)["warnings"])
-        except SteeringFailed:
+            return list(self._send_control_request("POST", "inject", event)["warnings"])
+        except SimulationControlError:
             self._reported_events.update(range(first, self._session.event_count))
             raise
 
     def set_speed(self, speed: float | str) -> None:
-        """Let the clock run: simulated seconds per second, or `"max"`. 0 stops it again."""
-        self._steer("POST", "speed", {"speed": speed})
-
-    def backdate(self) -> None:
-        """Show the time so far in its full length, as the past. No timestamp may have been read."""
-        self._steer("POST", "backdate")
-
-    def fail(self, kind: Kind, *, duration: str | float | None = None, **options: Any) -> None:
-        """Add a fault of the API: `fail("error", method="POST", path="/services/*", status=500)`.
+        """Set the speed at which the simulated clock runs by itself.
 
         Args:
-            kind: `refuse`, `cut`, `hang`, `end` or `error`.
-            duration: The real time that `refuse` or `hang` lasts; else until `clear_faults`.
-            options: `method`, `path`, `node`, `skip`, `times`, `when`, `status` and `message`.
+            speed: Simulated seconds per real second, or `"max"`. 0 selects the manual clock.
         """
-        lasting = {} if duration is None else {"for": _duration(duration)}
-        self._steer("POST", "faults", {"kind": kind, **options, **lasting})
+        self._send_control_request("POST", "speed", {"speed": speed})
+
+    def backdate(self) -> None:
+        """Shift the API's timestamps so that the simulated time so far lies in the real past.
+
+        Raises:
+            SimulationControlError: A client has already read a timestamp.
+        """
+        self._send_control_request("POST", "backdate")
+
+    def fail(self, kind: Kind, *, duration: str | float | None = None, **options: Any) -> None:
+        """Inject a fault into the Engine API.
+
+        For example: `fail("error", method="POST", path="/services/*", status=500)`.
+
+        Args:
+            kind: `"refuse"` refuses connections, `"cut"` drops the connection, `"hang"` stalls the
+                request, `"end"` ends a streaming response, and `"error"` returns an HTTP error.
+            duration: The real time for which `"refuse"` or `"hang"` lasts, as a string such as
+                `"2s"` or in seconds. By default, it lasts until `clear_faults` is called.
+            **options: `method`, `path` (a shell pattern) and `node` select the requests. `skip` is
+                the number of matching requests to let through first, and `times` the number to
+                affect, or `"always"`. `when` is `"before"`, `"after"` or `"during"` the request.
+                `status` and `message` define the response for `"error"`.
+        """
+        lasting = {} if duration is None else {"for": _format_duration_argument(duration)}
+        self._send_control_request("POST", "faults", {"kind": kind, **options, **lasting})
 
     def clear_faults(self) -> None:
-        """Remove all faults of the API. Requests that hang go on."""
-        self._steer("DELETE", "faults")
+        """Remove all Engine API faults. Stalled requests resume."""
+        self._send_control_request("DELETE", "faults")
 
-    def _steer(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
+    def _send_control_request(
+        self, method: str, path: str, body: Mapping[str, Any] | None = None
+    ) -> Any:
         __tracebackhide__ = True
         with closing(http.client.HTTPConnection("localhost")) as connection:
             connection.sock = socket.socket(socket.AF_UNIX)
             connection.sock.settimeout(None)
             try:
-                connection.sock.connect(str(steering_socket(self._main)))
+                connection.sock.connect(str(control_socket(self._main)))
                 connection.request(method, f"/simswarm/{path}", json.dumps(dict(body or {})))
                 with connection.getresponse() as response:
-                    answer = json.loads(response.read() or "null")
+                    payload = json.loads(response.read() or "null")
             except OSError as error:
                 if self._server.has_ended:
                     self._thread.join()
-                raise SteeringFailed("\n".join([f"{path}: {error}", *self._bugs])) from None
+                raise SimulationControlError("\n".join([f"{path}: {error}", *self._bugs])) from None
         if response.status >= 300:
-            raise SteeringFailed(f"{path}: {answer['message']}")
-        return answer
+            raise SimulationControlError(f"{path}: {payload['message']}")
+        return payload
 
-    def _read(self, read: Callable[[], ResultT]) -> ResultT:
-        """Call a function between two steps of the simulation, which has a thread of its own."""
+    def _call_in_server_thread(self, read: Callable[[], ResultT]) -> ResultT:
+        """Call a function in the simulation's thread, between two steps, and return its result."""
         result = Future[ResultT]()
 
         def call() -> None:
@@ -236,7 +291,7 @@ class DockerSwarm:
         return result.result() if result.done() else read()
 
     def _find_new_failures(self) -> dict[int, str]:
-        """Return by number the unreported events that have failed, whatever happens later."""
+        """Return the errors of failed scenario events not yet reported, keyed by event index."""
         runner = self._session.runner
         scenario, simulation = runner.scenario, runner.simulation
         # An expectation may yet read a command's error, and a later firing may succeed.
@@ -255,9 +310,9 @@ class DockerSwarm:
 
     def _raise_new_failures(self) -> None:
         __tracebackhide__ = True
-        if new := self._read(self._find_new_failures):
+        if new := self._call_in_server_thread(self._find_new_failures):
             self._reported_events.update(new)
-            raise SteeringFailed(f"a planned event has failed: {'; '.join(new.values())}")
+            raise SimulationControlError(f"a planned event has failed: {'; '.join(new.values())}")
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
@@ -266,32 +321,36 @@ class DockerSwarm:
 
         These are exceptions in the server, violated invariants, expectations that don't pass,
         events without `may_fail` that have failed or not fired, stacks that the swarm has refused,
-        and faults of the API that no request has met.
+        and faults of the API that no request has triggered.
         """
         if self._final_problems is not None:
             return list(self._final_problems)
-        return self._read(self._find_problems)
+        return self._call_in_server_thread(self._find_problems)
 
     def _find_problems(self) -> list[str]:
-        found = list(self._bugs)
-        found += [
+        problems = list(self._bugs)
+        problems += [
             f"the swarm violated an invariant: {invariant.name}: {violation}"
             for invariant in self._session.runner.invariants
             for violation in invariant.violations
         ]
         if not self._bugs:
-            found += self._check_scenario()
-        found += self._session.runner.refused_stacks()
+            problems += self._find_scenario_failures()
+        problems += self._session.runner.describe_refused_stacks()
         self._server.count_refusals()
-        faults = (active.fault for active in self._server.engines.faults.active if active.is_unmet)
-        return found + [
-            f"no request has met the fault '{fault.kind}' for {fault.method} {fault.path}; "
-            "call clear_faults() if none should"
+        faults = (
+            active.fault
+            for active in self._server.engines.faults.active
+            if active.was_never_triggered
+        )
+        return problems + [
+            f"no request has triggered the fault '{fault.kind}' for {fault.method} {fault.path}; "
+            "call clear_faults() if that is expected"
             for fault in faults
         ]
 
-    def _check_scenario(self) -> Iterator[str]:
-        """Yield the expectations that don't pass, and the events that haven't taken effect."""
+    def _find_scenario_failures(self) -> Iterator[str]:
+        """Yield a message for each failed expectation and each event that had no effect."""
         runner = self._session.runner
         unmet = runner.find_unmet_premises()
         if runner.scenario.expect:
@@ -308,15 +367,15 @@ class DockerSwarm:
                 yield f"{premise.name}: {premise.advice}"
         for event, _ in self._session.waiting:
             if not event.may_fail:
-                yield f"the injected event {in_words(event)} never fired ({MAY_FAIL_HINT})"
+                yield f"the injected event {format_event_line(event)} never fired ({MAY_FAIL_HINT})"
 
     def _replay_session(self) -> Run:
-        """Run the session so far again. Evaluating its own expectations would end the session."""
-        scenario = self._session.recorded_scenario()
+        """Replay the session in a separate run, to evaluate expectations without ending it."""
+        scenario = self._session.build_recorded_scenario()
         if self._replay is None or self._replay[0] != scenario:
             self._replay = scenario, play(scenario, digest=False, shares_objects=False)
         return self._replay[1]
 
 
-def _duration(value: str | float) -> str:
+def _format_duration_argument(value: str | float) -> str:
     return value if isinstance(value, str) else f"{round(value * 1e9)}ns"

@@ -1,17 +1,17 @@
-"""Draws the faults of `runner/faults/forms.py` with numbers from hypothesis.
+"""Hypothesis strategies that generate random faults, built on `runner/faults/forms.py`.
 
 A fault is drawn as (kept, time, duration, kind, form, the form's own choices). Leaving one fault
 out doesn't change the others, so a failure shrinks to a short list of events.
 
 Invariants:
     I1. Every fault is undone by `END`, except those of `faults.disk_loss`.
-    I2. Faults may take the quorum away for a while, but never for ever: at most a minority of the
+    I2. Faults may break the quorum temporarily, but never permanently: at most a minority of the
         managers loses its disk.
     I3. An example has at least its minimum of faults, even after shrinking. An operator's commands
         count only if no other kind is allowed.
 
 Source: swarm testing (Groce et al., 2012): the kinds of faults are drawn first.
-Not here: whole scenarios (`strategies.py`).
+Complete scenarios are generated in `strategies.py`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from hypothesis import assume
 from hypothesis import strategies as st
 
 from simswarm.runner.faults.budget import Budget
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import (
     FORMS,
     EventData,
@@ -36,25 +35,26 @@ from simswarm.runner.faults.forms import (
     isolate,
     lost_disk,
 )
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, parse_duration
 
 SLOT: Duration = 500 * MILLISECOND
-"""Faults begin at multiples of it."""
+"""The granularity of the start times of faults."""
 SLOTS = 120
 SPANS: tuple[Duration, ...] = (2 * SECOND, 5 * SECOND, 12 * SECOND, 30 * SECOND)
 """Durations of faults: shorter and longer than an election takes (10 to 20 seconds)."""
 END: Instant = SLOTS * SLOT + max(SPANS)
 MAX_REDRAWS = 10
-"""An example is rejected if so many of its required faults have no target or exceed the budget."""
+"""The number of unusable draws (no target, or over budget) after which an example is rejected."""
 _PERMANENT = (lost_disk, damaged_disk)
 
 
 @dataclass(frozen=True)
-class DrawnNumbers:
-    """The numbers that hypothesis chooses for one example."""
+class HypothesisRandomSource:
+    """A source of random numbers that is backed by Hypothesis's `draw`."""
 
     draw: st.DrawFn
 
@@ -62,21 +62,21 @@ class DrawnNumbers:
         """Return a number with low <= n <= high, which shrinks towards `low`."""
         return low if low == high else low + self.draw(st.integers(0, high - low))
 
-    def fork(self, name: str) -> DrawnNumbers:
-        """Return the same source: an example is one sequence of choices."""
+    def fork(self, name: str) -> HypothesisRandomSource:
+        """Return `self`, because Hypothesis draws an example from a single stream of choices."""
         return self
 
 
 @dataclass(frozen=True)
 class Kind:
-    """A kind of fault, with its forms; the first is the simplest."""
+    """A kind of fault, with the functions that generate its variants, simplest first."""
 
     name: str
     forms: tuple[Form, ...] = field(repr=False)
 
 
 class Faults:
-    """The kinds of faults. Calling the object returns a strategy for lists of events."""
+    """The fault kinds, such as `faults.crash`. Call it to get a strategy for lists of events."""
 
     crash = Kind("crash", FORMS["crash"])
     pause = Kind("pause", FORMS["pause"])
@@ -108,39 +108,41 @@ class Faults:
             max_events: The maximum number of faults; some consist of several events.
 
         Raises:
-            InvalidSpec: a node's name, a kind or a number of faults is wrong.
+            InvalidSpec: A node name, a fault kind or an event count is invalid.
         """
         if not nodes or not all(re.fullmatch(r"[mw][1-9][0-9]*", name) for name in nodes):
-            raise InvalidSpec(f"expected names of nodes such as ['m1', 'w2'], found {nodes!r}")
+            raise InvalidSpec(f"expected node names such as ['m1', 'w2'], found {nodes!r}")
         cluster = {
             role: max((int(name[1:]) for name in nodes if name[0] == role[0]), default=1)
             for role in ("managers", "workers")
         }
         scenario = load_data({"simswarm": 1, "cluster": cluster})
-        spared = [one.name for one in scenario.cluster.machines if one.name not in nodes]
-        chosen = checked(kinds) or default_kinds(operate=False, disk_loss=False)
+        spared = [
+            machine.name for machine in scenario.cluster.machines if machine.name not in nodes
+        ]
+        chosen = validate_kinds(kinds) or list_default_kinds(operate=False, disk_loss=False)
         check_event_counts(min_events, max_events, chosen)
-        return timed_events(scenario, chosen, max_events, spared, minimum=min_events)
+        return draw_fault_events(scenario, chosen, max_events, spared, minimum=min_events)
 
 
 faults = Faults()
 
 
-def default_kinds(*, operate: bool, disk_loss: bool) -> tuple[Kind, ...]:
-    """Return all kinds, with or without these two."""
+def list_default_kinds(*, operate: bool, disk_loss: bool) -> tuple[Kind, ...]:
+    """Return all fault kinds, including `operate` and `disk_loss` only if requested."""
     is_wanted = {faults.operate: operate, faults.disk_loss: disk_loss}
     return tuple(kind for kind in faults.all if is_wanted.get(kind, True))
 
 
-def checked(kinds: Sequence[Kind]) -> tuple[Kind, ...]:
-    """Return the kinds that a test has named.
+def validate_kinds(kinds: Sequence[Kind]) -> tuple[Kind, ...]:
+    """Validate a list of fault kinds, and return it as a tuple.
 
     Raises:
-        InvalidSpec: it isn't a list of kinds.
+        InvalidSpec: The argument is not a sequence of fault kinds.
     """
     if not isinstance(kinds, Sequence) or not all(isinstance(kind, Kind) for kind in kinds):
         example = "[faults.crash, faults.link]"
-        raise InvalidSpec(f"expected kinds of faults such as {example}, found {kinds!r}")
+        raise InvalidSpec(f"expected fault kinds such as {example}, found {kinds!r}")
     return tuple(kinds)
 
 
@@ -148,11 +150,11 @@ def check_event_counts(min_events: int, max_events: int, kinds: Sequence[Kind]) 
     """Check that an example can have between `min_events` and `max_events` faults.
 
     Raises:
-        InvalidSpec: a count is not a whole number from 0, or the minimum can't be reached.
+        InvalidSpec: a count is not a non-negative integer, or the minimum can't be reached.
     """
     for name, count in (("min_events", min_events), ("max_events", max_events)):
         if not isinstance(count, int) or isinstance(count, bool) or count < 0:
-            raise InvalidSpec(f"{name}: expected a whole number from 0, found {count!r}")
+            raise InvalidSpec(f"{name}: expected a non-negative integer, found {count!r}")
     hint = "min_events=0 allows examples without faults"
     if min_events > max_events:
         raise InvalidSpec(
@@ -164,7 +166,7 @@ def check_event_counts(min_events: int, max_events: int, kinds: Sequence[Kind]) 
 
 
 @st.composite
-def timed_events(
+def draw_fault_events(
     draw: st.DrawFn,
     scenario: Scenario,
     kinds: Sequence[Kind],
@@ -175,7 +177,7 @@ def timed_events(
 ) -> list[EventData]:
     """Draw `minimum` to `maximum` faults for a scenario's nodes and services, in order of time."""
     # each example leaves some kinds out, because one fault often hides another
-    present = [kind for kind in kinds if draw(st.booleans())]
+    enabled_kinds = [kind for kind in kinds if draw(st.booleans())]
     managers = [name for name in scenario.cluster.manager_names if name not in spared]
     scope = Scope(scenario, len(managers), leader=True, spared=spared)
     budget = Budget(scenario, keep_quorum=False)
@@ -185,29 +187,29 @@ def timed_events(
         has_effect = any(_can_take_effect(event, scenario) for event in events)
         return has_effect and budget.spend(map(Event.model_validate, events))
 
-    found: list[list[EventData]] = []
+    drawn_faults: list[list[EventData]] = []
     missing = minimum
-    optional = st.lists(_optional_fault(scope, kinds, present), max_size=maximum)
-    for kind, events in draw(optional) if present else ():
-        if (kind in counted or len(found) + missing < maximum) and admit(events):
-            found.append(events)
+    optional = st.lists(_draw_optional_fault(scope, kinds, enabled_kinds), max_size=maximum)
+    for kind, events in draw(optional) if enabled_kinds else ():
+        if (kind in counted or len(drawn_faults) + missing < maximum) and admit(events):
+            drawn_faults.append(events)
             if missing and kind in counted:
                 missing -= 1
     # Required faults are added only now, so that shrinking can remove any fault but the cause.
-    dice, redraws = Dice(DrawnNumbers(draw)), 0
+    rng, redraws = RandomStream(HypothesisRandomSource(draw)), 0
     while missing:
         assume(redraws < MAX_REDRAWS)
-        events = _draw_required_fault(dice, scope, counted)
+        events = _draw_required_fault(rng, scope, counted)
         if admit(events):
-            found.append(events)
+            drawn_faults.append(events)
             missing -= 1
         else:
             redraws += 1
-    return sorted(chain.from_iterable(found), key=lambda event: parse_duration(event["at"]))
+    return sorted(chain.from_iterable(drawn_faults), key=lambda event: parse_duration(event["at"]))
 
 
 def _can_take_effect(event: EventData, scenario: Scenario) -> bool:
-    """Return False for a network fault that has no node on its other side."""
+    """Return True unless the event is a network fault that separates no nodes from each other."""
     nodes = len(scenario.cluster.machines)
     if "partition" in event:
         return len(event["partition"][0]) < nodes
@@ -215,27 +217,27 @@ def _can_take_effect(event: EventData, scenario: Scenario) -> bool:
 
 
 @st.composite
-def _optional_fault(
-    draw: st.DrawFn, scope: Scope, kinds: Sequence[Kind], present: Sequence[Kind]
+def _draw_optional_fault(
+    draw: st.DrawFn, scope: Scope, kinds: Sequence[Kind], enabled_kinds: Sequence[Kind]
 ) -> tuple[Kind, list[EventData]]:
-    dice = Dice(DrawnNumbers(draw))
-    is_kept = dice.number(0, 7) > 0  # lowering one number is the easiest step of shrinking
-    slot = _draw_slot(dice)
+    rng = RandomStream(HypothesisRandomSource(draw))
+    is_kept = rng.number(0, 7) > 0  # lowering one number is the easiest step of shrinking
+    slot = _draw_time_slot(rng)
     # the next kind that is present: so the fault stays the same when shrinking drops other kinds
-    first = dice.number(0, len(kinds) - 1)
-    kind = next(kind for kind in (*kinds[first:], *kinds) if kind in present)
-    events = dice.choice(kind.forms)(dice, scope, slot)
+    first = rng.number(0, len(kinds) - 1)
+    kind = next(kind for kind in (*kinds[first:], *kinds) if kind in enabled_kinds)
+    events = rng.choice(kind.forms)(rng, scope, slot)
     return kind, events if is_kept else []
 
 
-def _draw_required_fault(dice: Dice, scope: Scope, kinds: Sequence[Kind]) -> list[EventData]:
-    """Draw a fault; if its form has no target in the scenario, try the other forms of its kind."""
-    slot, forms = _draw_slot(dice), dice.choice(kinds).forms
-    for form in (dice.choice(forms), *forms):
-        if events := form(dice, scope, slot):
+def _draw_required_fault(rng: RandomStream, scope: Scope, kinds: Sequence[Kind]) -> list[EventData]:
+    """Draw a fault; if the chosen variant has no target, try other variants of that kind."""
+    slot, forms = _draw_time_slot(rng), rng.choice(kinds).forms
+    for form in (rng.choice(forms), *forms):
+        if events := form(rng, scope, slot):
             return events
     return []
 
 
-def _draw_slot(dice: Dice) -> TimeSlot:
-    return TimeSlot(dice.number(0, SLOTS) * SLOT, dice.choice(SPANS))
+def _draw_time_slot(rng: RandomStream) -> TimeSlot:
+    return TimeSlot(rng.number(0, SLOTS) * SLOT, rng.choice(SPANS))

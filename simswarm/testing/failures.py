@@ -1,4 +1,4 @@
-"""Saves the run of a failed test as a scenario and a bundle, and prints the commands to look at it.
+"""Saves the run of a failed test as a scenario and a bundle, and prints the commands to replay it.
 
     falsifying scenario  .simswarm/failures/test_web-3e1d.swarm.yaml
     again                simswarm run .simswarm/failures/test_web-3e1d.swarm.yaml
@@ -10,9 +10,9 @@ runs its smallest example last.
 Invariants:
     I1. The saved scenario is complete: it needs neither the test nor its seed.
     I2. `again` is `simswarm run` only if that shows the test's own failure.
-    I3. Saving never causes another failure: if it isn't possible, the report says so.
+    I3. Saving never causes another failure: errors are included in the report.
 
-Not here: when a test has failed (`plugin.py`).
+Test failures are detected in `plugin.py`.
 """
 
 from __future__ import annotations
@@ -34,50 +34,50 @@ if TYPE_CHECKING:
 from simswarm.files.userfiles import write_file
 
 SUFFIX = ".swarm.yaml"
-_LONGEST_NAME = 60
+_MAX_NAME_LENGTH = 60
 
 
 class Source(Protocol):
-    """A run in a test that can be written as a scenario."""
+    """The interface of a simulation run that can be saved as a scenario file if its test fails."""
 
     @property
     def file_warnings(self) -> Sequence[str]:
-        """Warnings of the private files that the run has read."""
+        """The warnings about private files that the run has read."""
 
     def scenario_text(self, name: str, folder: Path) -> str:
-        """Return a scenario that repeats the run, for a file in the folder `beside`."""
+        """Return a scenario that reproduces the run, with paths relative to `folder`."""
 
 
 class CheckFailed(AssertionError):
-    """An invariant or an expectation of a swarm did not hold, as opposed to a test's assertion."""
+    """Raised when a swarm violates an invariant or a scenario's expectation during a test."""
 
 
-_remembered: list[tuple[Source, Callable[[], str] | None]] = []
+_registered_runs: list[tuple[Source, Callable[[], str] | None]] = []
 
 
 def save_if_test_fails(source: Source) -> None:
-    """Register a run of the present test."""
+    """Register a run of the current test, to be saved if the test fails."""
     example = None
     if "hypothesis" in sys.modules:
-        from simswarm.testing.examples import current_example
+        from simswarm.testing.examples import get_example_encoder
 
-        example = current_example()
-    _remembered[:] = [(source, example)]
-
-
-def forget() -> None:
-    """Forget all runs: another test begins."""
-    _remembered.clear()
+        example = get_example_encoder()
+    _registered_runs[:] = [(source, example)]
 
 
-def remembered() -> Source | None:
-    """Return the newest run of the present test."""
-    return _remembered[-1][0] if _remembered else None
+def clear_registered_run() -> None:
+    """Clear the registered run before the next test begins."""
+    _registered_runs.clear()
 
 
-def remembered_example() -> str:
-    """Return the hypothesis example of the newest run as text; empty if there is none."""
-    example = _remembered[-1][1] if _remembered else None
+def get_last_run() -> Source | None:
+    """Return the most recent run of the current test, or None if there is none."""
+    return _registered_runs[-1][0] if _registered_runs else None
+
+
+def get_last_example() -> str:
+    """Return the encoded Hypothesis example of the most recent run, or an empty string."""
+    example = _registered_runs[-1][1] if _registered_runs else None
     return "" if example is None else example()
 
 
@@ -87,22 +87,24 @@ class SavedRun(NamedTuple):
     scenario: Path
     bundle: Path | None
     again: str
-    """The command that repeats the run."""
+    """The shell command that reproduces the failure."""
     remark: str = ""
     warnings: Sequence[str] = ()
-    """Warnings of private files that are in the saved files."""
+    """The warnings to show, such as those about private files included in the saved files."""
 
     def lines(self) -> list[str]:
-        """Return the lines for the report."""
-        found = [
-            f"falsifying scenario  {relative_path(self.scenario)}",
+        """Return the lines of the failure report that list the saved files and replay commands."""
+        lines = [
+            f"falsifying scenario  {make_relative_to_cwd(self.scenario)}",
             f"again                {self.again}",
         ]
         if self.bundle is not None:
-            found.append(f"look                 simswarm replay {relative_path(self.bundle)}")
+            lines.append(
+                f"look                 simswarm replay {make_relative_to_cwd(self.bundle)}"
+            )
         if self.remark:
-            found.append(f"note                 {self.remark}")
-        return found + [f"warning              {printable(one)}" for one in self.warnings]
+            lines.append(f"note                 {self.remark}")
+        return lines + [f"warning              {printable(warning)}" for warning in self.warnings]
 
 
 def save_run(source: Source, folder: Path, test: str, command: str, *, by_check: bool) -> SavedRun:
@@ -110,58 +112,64 @@ def save_run(source: Source, folder: Path, test: str, command: str, *, by_check:
 
     Args:
         source: the run.
-        folder: the folder for the files.
+        folder: the directory for the files.
         test: the test's name, used in the names of the files.
         command: the command that runs the test again. The report shows it unless the scenario
             alone shows the failure.
-        by_check: True if a check of the swarm has failed the test, False if its own code has.
+        by_check: True if an invariant or expectation failed the test; False if its own code did.
     """
-    stem = _file_stem(test)
+    stem = _sanitize_test_name(test)
     text = source.scenario_text(stem, folder)
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
     write_file(scenario, text)
-    saved = _run(scenario, folder / f"{name}.swrun", command, by_check=by_check)
+    saved = _replay_and_save(scenario, folder / f"{name}.swrun", command, by_check=by_check)
     return saved._replace(warnings=source.file_warnings)
 
 
-def save_bundle(done: Run, path: Path) -> Path:
-    """Save a run without Python's warnings of private files, which pytest may turn into errors.
-    The report shows them."""
+def save_bundle(finished_run: Run, path: Path) -> Path:
+    """Save a run's bundle, suppressing `PrivateFileWarning`, which pytest may turn into an error.
+
+    The failure report shows these warnings instead.
+    """
     with catch_warnings(action="ignore", category=PrivateFileWarning):
-        return done.save(path)
+        return finished_run.save(path)
 
 
-def _run(scenario: Path, bundle: Path, command: str, *, by_check: bool) -> SavedRun:
+def _replay_and_save(scenario: Path, bundle: Path, command: str, *, by_check: bool) -> SavedRun:
     from simswarm.api import run
 
-    again = f"simswarm run {shlex.quote(relative_path(scenario))}"
+    again = f"simswarm run {shlex.quote(make_relative_to_cwd(scenario))}"
     try:
-        done = run(scenario, shares_objects=False)
-        save_bundle(done, bundle)
+        finished_run = run(scenario, shares_objects=False)
+        save_bundle(finished_run, bundle)
     except SimswarmError as error:
         return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")
     except Exception as error:
         # an error of simswarm itself, which the scenario repeats
-        return SavedRun(scenario, None, again, f"it ends in {type(error).__name__}: {error}")
-    return SavedRun(scenario, bundle, again if by_check and done.verdict == "fail" else command)
+        return SavedRun(
+            scenario, None, again, f"the scenario raises {type(error).__name__}: {error}"
+        )
+    return SavedRun(
+        scenario, bundle, again if by_check and finished_run.verdict == "fail" else command
+    )
 
 
-def runs_folder(config: Any) -> Path:
-    """Return the folder for saved runs, from pytest's options."""
+def get_runs_directory(config: Any) -> Path:
+    """Return the directory for saved runs, from pytest's options."""
     folder: Path = config.rootpath / str(config.getoption("simswarm_runs"))
     return folder
 
 
-def relative_path(path: Path) -> str:
-    """Return a path relative to the current folder if it is inside."""
+def make_relative_to_cwd(path: Path) -> str:
+    """Return a path relative to the working directory if possible, or else unchanged."""
     try:
         return str(path.relative_to(Path.cwd()))
     except ValueError:
         return str(path)
 
 
-def _file_stem(test: str) -> str:
+def _sanitize_test_name(test: str) -> str:
     """Return a test's name in a form that file names and scenarios allow."""
     stem = re.sub(r"[^A-Za-z0-9._-]+", "-", test.rsplit("::", 1)[-1]).strip("-.")
-    return stem[:_LONGEST_NAME].strip("-.") or "test"
+    return stem[:_MAX_NAME_LENGTH].strip("-.") or "test"

@@ -1,4 +1,4 @@
-"""Runs scenario files (`*.swarm.yaml`) as tests, both whole swarms and hunts.
+"""Runs scenario files (`*.swarm.yaml`) as pytest tests, including those that `hunt` writes.
 
 A file passes if its verdict is `pass`. It may contain settings for pytest:
 
@@ -7,7 +7,7 @@ A file passes if its verdict is `pass`. It may contain settings for pytest:
 Invariants:
     I1. Collecting tests reads only `x-pytest`; the file is parsed when the test runs.
 
-Not here: running scenarios (`simswarm.run`).
+The scenarios are run by `simswarm.run`.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
 
 KEY = "x-pytest"
-KNOWN = ("seeds", "xfail", "marks")
+SETTING_NAMES = ("seeds", "xfail", "marks")
 
 
 class ScenarioFailed(Exception):
-    """The verdict of a scenario is not `pass`."""
+    """Raised to fail a test when the verdict of its scenario is not `pass`."""
 
     def __init__(self, run: Run) -> None:
         super().__init__(f"verdict: {run.verdict}")
@@ -38,13 +38,13 @@ class ScenarioFailed(Exception):
 
 
 class ScenarioFile(pytest.File):
-    """A scenario file."""
+    """A pytest collector for a `*.swarm.yaml` scenario file."""
 
     def collect(self) -> Iterator[ScenarioItem]:
-        """Yield a test for each seed, or a single one without seeds."""
-        settings = _settings(self.path)
+        """Yield one test per seed of the scenario, or a single test if it specifies no seeds."""
+        settings = _read_pytest_settings(self.path)
         forced_seed = self.config.getoption("simswarm_seed")
-        seeds = [forced_seed] if forced_seed is not None else _seeds(settings.get("seeds"))
+        seeds = [forced_seed] if forced_seed is not None else _parse_seeds(settings.get("seeds"))
         for seed in seeds:
             stem = self.path.name.removesuffix(".swarm.yaml")
             name = stem if seed is None else f"{stem}[seed{seed}]"
@@ -56,7 +56,7 @@ class ScenarioFile(pytest.File):
             yield item
 
 
-def _settings(path: Path) -> dict[str, Any]:
+def _read_pytest_settings(path: Path) -> dict[str, Any]:
     from simswarm.files.problems import ScenarioErrors
     from simswarm.files.yamltext import Document
     from simswarm.scenario.text.files import read_text
@@ -68,30 +68,30 @@ def _settings(path: Path) -> dict[str, Any]:
         data = Document(text, file).data
     except ScenarioErrors:
         return {}  # the test will report the error
-    found = data.get(KEY) if isinstance(data, dict) else None
-    if found is None:
+    settings = data.get(KEY) if isinstance(data, dict) else None
+    if settings is None:
         return {}
-    fits = isinstance(found, dict) and all(key in KNOWN for key in found)
-    if not fits or not isinstance(found.get("marks", []), list):
+    is_valid = isinstance(settings, dict) and all(key in SETTING_NAMES for key in settings)
+    if not is_valid or not isinstance(settings.get("marks", []), list):
         example = "{seeds: 1..20, xfail: REASON, marks: [slow]}"
-        raise pytest.UsageError(f"{path}: {KEY} is {example}, not {found!r}")
-    return dict(found)
+        raise pytest.UsageError(f"{path}: {KEY}: expected {example}, found {settings!r}")
+    return dict(settings)
 
 
-def _seeds(value: object) -> list[int | None]:
-    """Return the seeds in a scenario's notation: `7`, `1..20`, `[1, 5, 9]`."""
+def _parse_seeds(value: object) -> list[int | None]:
+    """Parse a scenario's `seeds` value, such as `7`, `1..20` or `[1, 5, 9]`."""
     if value is None:
         return [None]
-    from simswarm.scenario.grammar.quantities import seeds
+    from simswarm.scenario.grammar.quantities import parse_seeds
 
     try:
-        return list(seeds(value))
+        return list(parse_seeds(value))
     except ValueError as error:
         raise pytest.UsageError(f"{KEY}: seeds: {error}") from None
 
 
 class ScenarioItem(pytest.Item):
-    """One run of a scenario file."""
+    """A pytest test that runs a scenario file with one seed."""
 
     def __init__(self, *, seed: int | None, **rest: Any) -> None:
         super().__init__(**rest)
@@ -106,11 +106,10 @@ class ScenarioItem(pytest.Item):
             raise ScenarioFailed(self.run)
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
-        """Return one line per failed expectation or invariant, or the errors in the file with their
-        places."""
+        """Return one line per failed expectation or invariant, or the file's validation errors."""
         error = excinfo.value
         if isinstance(error, ScenarioFailed):
-            return printable("\n".join(_lines_of(error.run)))
+            return printable("\n".join(_describe_failures(error.run)))
         if isinstance(error, ScenarioError):
             return printable(error.message)
         if isinstance(error, SimswarmError):
@@ -120,33 +119,33 @@ class ScenarioItem(pytest.Item):
     def reportinfo(self) -> tuple[Path, int | None, str]:
         return self.path, None, self.name
 
-    def report_lines(self) -> list[str]:
-        """Return the lines for the report; the file itself is the falsifying scenario."""
+    def build_report_lines(self) -> list[str]:
+        """Save the failed run, and return the report lines that explain how to reproduce it."""
         from simswarm.testing.failures import (
             SavedRun,
-            relative_path,
-            runs_folder,
+            get_runs_directory,
+            make_relative_to_cwd,
             save_bundle,
         )
 
-        command = f"simswarm run {shlex.quote(relative_path(self.path))}"
+        command = f"simswarm run {shlex.quote(make_relative_to_cwd(self.path))}"
         if self.seed is not None:
             command += f" --seed {self.seed}"
         bundle, warnings = None, list[str]()
         if self.run is not None:
             warnings += self.run.scenario.origin.file_warnings
-            folder = runs_folder(self.config)
+            folder = get_runs_directory(self.config)
             stem = self.path.name.removesuffix(".swarm.yaml")
             digest = self.run.digest.rsplit(":", 1)[-1][:6]
             try:
                 bundle = save_bundle(self.run, folder / f"{stem}-{self.run.seed}-{digest}.swrun")
-            except OSError as error:  # not `ByProduct`: pytest may turn warnings into errors
+            except OSError as error:  # not `OptionalOutput`: pytest may turn warnings into errors
                 warnings.append(f"the run can't be saved: {error}")
         return SavedRun(self.path, bundle, command, warnings=warnings).lines()
 
 
-def _lines_of(run: Run) -> Iterator[str]:
-    """Return a line for everything that did not hold, and the guesses."""
+def _describe_failures(run: Run) -> Iterator[str]:
+    """Yield a line for each failed or undecided check of a run, followed by its assumptions."""
     for expectation in run.expectations:
         if expectation.verdict != "pass":
             where = f"  (line {expectation.line})" if expectation.line else ""
@@ -163,4 +162,4 @@ def _lines_of(run: Run) -> Iterator[str]:
         yield f"undecided  {run.why_undecided}"
     if run.recorded_digest is not None and run.misses_recorded_digest:
         yield f"undecided  {run.recorded_digest.message}"
-    yield from (f"guess  {line}" for line in run.guess_lines())
+    yield from (f"assumed  {line}" for line in run.assumption_lines())

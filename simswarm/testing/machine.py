@@ -19,7 +19,7 @@ Invariants:
     I1. The machine depends only on the choices of hypothesis, so with `derandomize` every run is
         the same.
 
-Not here: whole scenarios generated at once (`strategies.py`).
+Strategies that generate a complete scenario up front are in `strategies.py`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from typing import Any, ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from simswarm.files.problems import errors_at
+from simswarm.files.problems import attribute_errors_to_call
 from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, format_duration
@@ -42,28 +42,37 @@ from simswarm.swarm.model.objects import TaskState
 from simswarm.swarm.model.specs import Replicated
 from simswarm.testing.failures import CheckFailed, save_if_test_fails
 from simswarm.testing.recorded import RecordedCluster
-from simswarm.testing.workload import IMAGES, restoring_command
+from simswarm.testing.workload import IMAGES, build_restore_command
 
 SERVICES = ("web", "api")
 CONTINUE_FLAGS = "--update-failure-action continue --rollback-failure-action continue"
-"""These services continue updates that fail, so that no operator has to act."""
+"""The flags that make failed updates continue, so that no operator has to intervene."""
 DURATIONS = ("1s", "5s", "15s", "60s")
 FAULT_ACTIONS = ("crash", "pause", "partition", "link", "slow", "disk", "clock")
 MAX_REPORTED = 5
 """Maximum number of violations in a message."""
 _INDEX = st.integers(0, 98)
-"""A node, as a number modulo the number of nodes. Removing one choice changes no other."""
+"""The strategy for choosing a node or service. Rules take the index modulo the number of
+candidates, so that removing one step during shrinking does not invalidate the others.
+"""
 
 
 class SwarmMachine(RuleBasedStateMachine):
-    """Rules: deploy, scale, update, rollback, remove, crash, restart, pause, resume, partition,
-    heal, drain, activate, advance."""
+    """A Hypothesis state machine that applies random commands and faults to a simulated swarm.
+
+    The rules are `deploy`, `scale`, `update`, `rollback`, `remove`, `crash`, `restart`, `pause`,
+    `resume`, `partition`, `heal`, `drain`, `activate` and `advance`. The swarm's invariants are
+    checked after every rule. At the end, all faults are undone and the swarm must converge within
+    `settle`. Subclass it to configure the cluster, or to add rules and invariants.
+    """
 
     managers: ClassVar[int] = 3
+    """The number of managers."""
     workers: ClassVar[int] = 2
+    """The number of workers."""
     stack: ClassVar[str | Path | Mapping[str, Any] | None] = None
-    """A stack file, relative to the current folder, or its content. The rules then scale, update
-    and roll back its replicated services, and neither deploy nor remove any."""
+    """A stack file, relative to the working directory, or its content. The rules then scale,
+    update and roll back its replicated services, and neither deploy nor remove any."""
     env: ClassVar[Mapping[str, Any] | None] = None
     """The variables of the stack file."""
     images: ClassVar[Mapping[str, Any] | None] = None
@@ -74,6 +83,7 @@ class SwarmMachine(RuleBasedStateMachine):
     """The time in which the swarm must converge after all faults are undone."""
 
     swarm: RecordedCluster
+    """The simulated swarm, created by `form`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -82,7 +92,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.down: list[str] = []
         self.paused: list[str] = []
         self.drained: list[str] = []
-        self.is_cut = False
+        self.is_partitioned = False
         self._expect: list[dict[str, Any]] = []
         self._not_converged = ""
         """The reason why the swarm has not converged; empty if it has."""
@@ -90,14 +100,18 @@ class SwarmMachine(RuleBasedStateMachine):
         """The services that rules have scaled, updated or rolled back."""
         self._has_fault = False
         self._check_again: Callable[[], None] | None = None
-        """Repeats hypothesis's last check of the invariants; None if the machine is run by hand."""
+        """A callback that repeats the last invariant check; None if run without Hypothesis."""
         self._outer_error = sys.exception()
 
     @initialize(seed=st.integers(0, (1 << 16) - 1))
     def form(self, seed: int) -> None:
-        """Start a swarm."""
+        """Create the swarm and, if `stack` is set, deploy it and wait for convergence.
+
+        Args:
+            seed: The random seed of the simulation.
+        """
         own = {"stack": self.stack, "env": self.env, "images": self.images}
-        with errors_at(f"class {type(self).__name__}"):
+        with attribute_errors_to_call(f"class {type(self).__name__}"):
             settings = own | self.settings_of_cluster
             self.swarm = RecordedCluster(self.managers, self.workers, seed, **settings)
         save_if_test_fails(self)
@@ -111,14 +125,18 @@ class SwarmMachine(RuleBasedStateMachine):
 
     @property
     def nodes(self) -> list[str]:
-        """All nodes, managers first."""
+        """The names of all nodes, managers first."""
         managers = [f"m{number}" for number in range(1, self.managers + 1)]
         return managers + [f"w{number}" for number in range(1, self.workers + 1)]
 
     def do(self, **action: Any) -> None:
-        """Execute an event of a scenario: `self.do(crash="m1")`."""
+        """Execute and record a scenario event.
+
+        Args:
+            **action: The event in scenario syntax, as in `self.do(crash="m1")`.
+        """
         self._has_fault |= any(name in action for name in FAULT_ACTIONS)
-        with self._reproducible():
+        with self._attach_scenario_to_failure():
             self.swarm.act(**action)
 
     # ── services ─────────────────────────────────────────────────────────────────────────────
@@ -126,96 +144,143 @@ class SwarmMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.stack is None and len(self.services) < len(SERVICES))
     @rule(replicas=st.integers(1, 4))
     def deploy(self, replicas: int) -> None:
-        """Deploy another service."""
+        """Create a new replicated service.
+
+        Args:
+            replicas: The number of replicas.
+        """
         name = next(name for name in SERVICES if name not in self.services)
         self.services[name] = replicas
         flags = f"--name {name} --replicas {replicas} {CONTINUE_FLAGS}"
         self.do(docker=f"service create {flags} {IMAGES[0]}")
 
     @precondition(lambda self: self.services)
-    @rule(which=_INDEX, replicas=st.integers(0, 6))
-    def scale(self, which: int, replicas: int) -> None:
-        """Change a service's number of replicas."""
-        name = self._service_to_change(which)
+    @rule(index=_INDEX, replicas=st.integers(0, 6))
+    def scale(self, index: int, replicas: int) -> None:
+        """Change a service's number of replicas.
+
+        Args:
+            index: Selects the service, modulo the number of services.
+            replicas: The new number of replicas.
+        """
+        name = self._choose_service_to_change(index)
         self.services[name] = replicas
         self.do(scale={name: replicas})
 
     @precondition(lambda self: self.services)
-    @rule(which=_INDEX, image=st.sampled_from(IMAGES[::-1]))
-    def update(self, which: int, image: str) -> None:
-        """Change a service's image; for a service of `stack`, replace its tasks."""
+    @rule(index=_INDEX, image=st.sampled_from(IMAGES[::-1]))
+    def update(self, index: int, image: str) -> None:
+        """Update a service to another image, or force an update if the service is from `stack`.
+
+        Args:
+            index: Selects the service, modulo the number of services.
+            image: The new image. It is ignored if `stack` is set.
+        """
         change = {"image": image} if self.stack is None else {"force": True}
-        self.do(update={"service": self._service_to_change(which), **change})
+        self.do(update={"service": self._choose_service_to_change(index), **change})
 
     @precondition(lambda self: self.services)
-    @rule(which=_INDEX)
-    def rollback(self, which: int) -> None:
-        """Restore a service's previous spec."""
-        self.do(rollback=self._service_to_change(which))
+    @rule(index=_INDEX)
+    def rollback(self, index: int) -> None:
+        """Roll a service back to its previous spec.
 
-    def _service_to_change(self, which: int) -> str:
-        name = _pick(list(self.services), which)
+        Args:
+            index: Selects the service, modulo the number of services.
+        """
+        self.do(rollback=self._choose_service_to_change(index))
+
+    def _choose_service_to_change(self, index: int) -> str:
+        name = _pick_name(list(self.services), index)
         self._changed[name] = None
         return name
 
     @precondition(lambda self: self.stack is None and self.services)
-    @rule(which=_INDEX)
-    def remove(self, which: int) -> None:
-        """Remove a service."""
-        name = _pick(list(self.services), which)
+    @rule(index=_INDEX)
+    def remove(self, index: int) -> None:
+        """Remove a service.
+
+        Args:
+            index: Selects the service, modulo the number of services.
+        """
+        name = _pick_name(list(self.services), index)
         del self.services[name]
         self.do(remove={"service": name})
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
     @precondition(lambda self: len(self.down) < len(self.nodes))
-    @rule(which=_INDEX, lose=st.sampled_from(("nothing", "unsynced")))
-    def crash(self, which: int, lose: str) -> None:
-        """Crash a node."""
-        name = _pick([name for name in self.nodes if name not in self.down], which)
+    @rule(index=_INDEX, lose=st.sampled_from(("nothing", "unsynced")))
+    def crash(self, index: int, lose: str) -> None:
+        """Crash a node.
+
+        Args:
+            index: Selects the node, modulo the number of nodes that are up.
+            lose: The data that the node loses: `"nothing"`, or its `"unsynced"` writes.
+        """
+        name = _pick_name([name for name in self.nodes if name not in self.down], index)
         self.down.append(name)
         if name in self.paused:
             self.paused.remove(name)
         self.do(crash={"target": name, "lose": lose})
 
     @precondition(lambda self: self.down)
-    @rule(which=_INDEX)
-    def restart(self, which: int) -> None:
-        """Restart a crashed node."""
-        name = _pick(self.down, which)
+    @rule(index=_INDEX)
+    def restart(self, index: int) -> None:
+        """Restart a crashed node.
+
+        Args:
+            index: Selects the node, modulo the number of crashed nodes.
+        """
+        name = _pick_name(self.down, index)
         self.down.remove(name)
         self.do(restart=name)
 
     @precondition(lambda self: len(self.down) + len(self.paused) < len(self.nodes))
-    @rule(which=_INDEX)
-    def pause(self, which: int) -> None:
-        """Pause a node's process."""
+    @rule(index=_INDEX)
+    def pause(self, index: int) -> None:
+        """Pause a node's process.
+
+        Args:
+            index: Selects the node, modulo the number of running nodes.
+        """
         stopped = (*self.down, *self.paused)
-        name = _pick([name for name in self.nodes if name not in stopped], which)
+        name = _pick_name([name for name in self.nodes if name not in stopped], index)
         self.paused.append(name)
         self.do(pause=name)
 
     @precondition(lambda self: self.paused)
-    @rule(which=_INDEX)
-    def resume(self, which: int) -> None:
-        """Resume a paused node."""
-        name = _pick(self.paused, which)
+    @rule(index=_INDEX)
+    def resume(self, index: int) -> None:
+        """Resume a paused node.
+
+        Args:
+            index: Selects the node, modulo the number of paused nodes.
+        """
+        name = _pick_name(self.paused, index)
         self.paused.remove(name)
         self.do(resume=name)
 
-    @rule(which=_INDEX)
-    def drain(self, which: int) -> None:
-        """Drain a node."""
-        name = _pick(self.nodes, which)
+    @rule(index=_INDEX)
+    def drain(self, index: int) -> None:
+        """Drain a node.
+
+        Args:
+            index: Selects the node, modulo the number of nodes.
+        """
+        name = _pick_name(self.nodes, index)
         if name not in self.drained:
             self.drained.append(name)
         self.do(drain=name)
 
     @precondition(lambda self: self.drained)
-    @rule(which=_INDEX)
-    def activate(self, which: int) -> None:
-        """Make a drained node active again."""
-        name = _pick(self.drained, which)
+    @rule(index=_INDEX)
+    def activate(self, index: int) -> None:
+        """Make a drained node active again.
+
+        Args:
+            index: Selects the node, modulo the number of drained nodes.
+        """
+        name = _pick_name(self.drained, index)
         self.drained.remove(name)
         self.do(activate=name)
 
@@ -224,49 +289,65 @@ class SwarmMachine(RuleBasedStateMachine):
     @precondition(lambda self: len(self.nodes) > 1)
     @rule(data=st.data())
     def partition(self, data: st.DataObject) -> None:
-        """Split the network into two parts."""
+        """Partition the network into two groups of nodes.
+
+        Args:
+            data: The Hypothesis data object from which the nodes of the smaller group are drawn.
+        """
         nodes = self.nodes
         apart = data.draw(
             st.lists(st.sampled_from(nodes), min_size=1, max_size=len(nodes) // 2, unique=True)
         )
-        self.is_cut = True
+        self.is_partitioned = True
         self.do(partition=[sorted(apart)])
 
-    @precondition(lambda self: self.is_cut)
+    @precondition(lambda self: self.is_partitioned)
     @rule()
     def heal(self) -> None:
         """Undo all network faults."""
-        self.is_cut = False
+        self.is_partitioned = False
         self.do(heal="all")
 
     @rule(span=st.sampled_from(DURATIONS))
     def advance(self, span: str) -> None:
-        """Let time pass."""
-        with self._reproducible():
+        """Advance the simulated clock.
+
+        Args:
+            span: The duration, such as `"15s"`.
+        """
+        with self._attach_scenario_to_failure():
             self.swarm.advance(span)
 
     # ── invariants ───────────────────────────────────────────────────────────────────────────
 
     @invariant()
     def invariants_of_the_swarm_hold(self) -> None:
-        """Check the swarm's own invariants."""
+        """Check simswarm's built-in invariants.
+
+        Raises:
+            AssertionError: An invariant has been violated.
+        """
         if broken := self.swarm.violations[:MAX_REPORTED]:
             raise CheckFailed("; ".join(f"{name}: {violation}" for name, violation in broken))
 
     def check_invariants(self, *args: Any) -> None:
-        """Check all invariants, including those of subclasses."""
+        """Check all invariants, including those of subclasses.
+
+        Args:
+            *args: Hypothesis's internal arguments, which are passed on to the base class.
+        """
         self._check_again = partial(self.check_invariants, *args)
-        with self._reproducible():
+        with self._attach_scenario_to_failure():
             super().check_invariants(*args)
 
     def teardown(self) -> None:
-        """Undo all faults; then the swarm must converge."""
+        """Undo all faults, and check that the swarm converges within `settle`."""
         # hypothesis also calls this after a failure, whose scenario must end where it failed
         has_failed = sys.exception() is not self._outer_error
         if has_failed or not hasattr(self, "swarm") or self.swarm.violations:
             return
-        self._ensure_fault()
-        if self.is_cut:
+        self._crash_node_if_no_fault_injected()
+        if self.is_partitioned:
             self.do(heal="all")
         if self.paused:
             self.do(resume=list(self.paused))
@@ -279,32 +360,37 @@ class SwarmMachine(RuleBasedStateMachine):
             self._restore_stack()
         self._require_convergence("of healing")
 
-    def _ensure_fault(self) -> None:
-        """Crash a node if no rule has injected a fault, as happens in a third of all runs."""
+    def _crash_node_if_no_fault_injected(self) -> None:
+        """Crash a node if no rule has injected a fault yet, so that the example tests a fault.
+
+        Without this, about a third of all examples would contain no fault.
+        """
         may_crash = type(self).crash is SwarmMachine.crash
         if may_crash and not self._has_fault and self._check_again is not None:
-            self.crash(which=self.swarm.seed, lose="unsynced")
-            with self._reproducible():
+            self.crash(index=self.swarm.seed, lose="unsynced")
+            with self._attach_scenario_to_failure():
                 self.swarm.advance("15s")
             self._check_again()
 
     def _restore_stack(self) -> None:
-        """Undo the changes to the stack's services, whose replicas may not fit the nodes."""
+        """Restore the stack's original service specs, since added replicas may not fit."""
         for spec in self.swarm.stack_services:
             if spec.name in self._changed:
-                self.do(docker={"command": restoring_command(spec), "retry": "1s"})
+                self.do(docker={"command": build_restore_command(spec), "retry": "1s"})
 
     def _require_convergence(self, since: str) -> None:
-        with self._reproducible():
-            if not self._converges() and (forgotten := self._services_with_dropped_tasks()):
+        with self._attach_scenario_to_failure():
+            if not self._wait_for_convergence() and (
+                forgotten := self._find_services_with_dropped_tasks()
+            ):
                 for name in forgotten:
                     self.do(update={"service": name, "force": True})
-                self._converges()
+                self._wait_for_convergence()
             if self._not_converged:
                 raise CheckFailed(f"within {self.settle} {since}: {self._not_converged}")
             self.invariants_of_the_swarm_hold()
 
-    def _converges(self) -> bool:
+    def _wait_for_convergence(self) -> bool:
         since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)
         self._expect = [{"converged": {"after": since, "within": self.settle}}]
         self._not_converged = ""
@@ -314,12 +400,14 @@ class SwarmMachine(RuleBasedStateMachine):
             self._not_converged = str(error)
         return not self._not_converged
 
-    def _services_with_dropped_tasks(self) -> list[str]:
-        """Return the services with tasks that were pending when the service was changed. Swarm's
-        scheduler drops such tasks, so an operator must force an update."""
+    def _find_services_with_dropped_tasks(self) -> list[str]:
+        """Return the services with tasks that were pending when the service was changed.
+
+        Swarm's scheduler drops such tasks, so an operator must force an update.
+        """
         return [
             name
-            for name, newest in self.swarm.newest_specs().items()
+            for name, newest in self.swarm.get_latest_spec_versions().items()
             if any(
                 task.status.state < TaskState.ASSIGNED and (task.spec_version or 0) < newest
                 for task in self.swarm.tasks(name)
@@ -330,15 +418,21 @@ class SwarmMachine(RuleBasedStateMachine):
 
     @property
     def file_warnings(self) -> tuple[str, ...]:
-        """Warnings of the private files that the swarm has read."""
+        """The warnings about private files that the swarm has read."""
         return self.swarm.file_warnings
 
     def scenario_text(self, name: str = "falsifying", folder: Path | None = None) -> str:
-        """Return the events so far as a scenario."""
+        """Return the YAML source of a scenario that reproduces the steps so far.
+
+        Args:
+            name: The scenario's name.
+            folder: The directory that stack file paths are relative to. The default is the working
+                directory.
+        """
         return self.swarm.scenario(name, expect=self._expect, beside=folder)
 
     @contextmanager
-    def _reproducible(self) -> Iterator[None]:
+    def _attach_scenario_to_failure(self) -> Iterator[None]:
         """Add the scenario that reproduces a failure to its report."""
         try:
             yield
@@ -350,5 +444,5 @@ class SwarmMachine(RuleBasedStateMachine):
             raise
 
 
-def _pick(names: list[str], which: int) -> str:
-    return names[which % len(names)]
+def _pick_name(names: list[str], index: int) -> str:
+    return names[index % len(names)]

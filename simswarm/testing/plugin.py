@@ -6,7 +6,7 @@
     fixture `simswarm_seed`    the seed of this test
     marker `simswarm`          managers=5, workers=2, …; seed=7 or seeds=range(20)
     --simswarm-seed N          this seed for every swarm
-    --simswarm-runs DIR        the folder for failed runs
+    --simswarm-runs DIR        the directory for failed runs
     --simswarm-save            failed, all or none
     --simswarm-example TEXT    only this example of one hypothesis test
 
@@ -14,7 +14,7 @@ Invariants:
     I1. Only pytest is imported until a test needs a swarm or a scenario file is found.
     I2. A test fails if its swarm violates an invariant, whatever the test asserts.
 
-Not here: what is saved of a failed test (`failures.py`), scenario files (`items.py`).
+Failed runs are saved by `failures.py`, and scenario files are run by `items.py`.
 """
 
 from __future__ import annotations
@@ -38,46 +38,53 @@ SUFFIX = ".swarm.yaml"
 SECTION = "simswarm"
 FAILURES = "simswarm.testing.failures"
 MARKER = (
-    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the fixtures `swarm`, "
-    "`new_swarm` and `docker_swarm`: whatever simswarm.Cluster takes; seeds: one test for each; "
-    "scenario and speed: only for `docker_swarm`"
+    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): configure the fixtures "
+    "`swarm`, `new_swarm` and `docker_swarm` with the arguments of simswarm.Cluster. `seeds` runs "
+    "the test once per seed. `scenario` and `speed` apply only to `docker_swarm`."
 )
 _POSITIONAL = ("managers", "workers", "seed")
-"""The arguments of `new_swarm` that need no name."""
-_OTHER_DAEMONS = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
-"""Variables that would lead a client elsewhere than `DOCKER_HOST`, or make it use TLS."""
+"""The arguments of `new_swarm` that may be passed positionally."""
+_CONFLICTING_VARIABLES = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
+"""The environment variables that would make a client ignore `DOCKER_HOST` or use TLS."""
 _UNREPORTED = pytest.StashKey[Callable[[], str]]()
-"""Returns the problems of a test's `docker_swarm` that no report has yet."""
+"""The stash key for a callback that returns the unreported problems of a test's `docker_swarm`."""
 _TEST = pytest.StashKey[pytest.Item]()
-"""The present test. `new_swarm` can't ask for it: Hypothesis needs it to last for the session."""
+"""The stash key for the current test. `new_swarm` cannot request the test, because Hypothesis
+requires that fixture to be session-scoped.
+"""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the command line options."""
     group = parser.getgroup("simswarm")
-    group.addoption("--simswarm-seed", type=int, default=None, help="seed of every swarm")
+    group.addoption(
+        "--simswarm-seed",
+        type=int,
+        default=None,
+        help="override the random seed of every simulated swarm",
+    )
     group.addoption(
         "--simswarm-runs",
         metavar="DIR",
         default=".simswarm/failures",
-        help="where runs are kept (default: %(default)s)",
+        help="directory for saved runs (default: %(default)s)",
     )
     group.addoption(
         "--simswarm-save",
         choices=("failed", "all", "none"),
         default="failed",
-        help="which runs of tests are kept",
+        help="save the runs of failed tests, all tests or none (default: %(default)s)",
     )
     group.addoption(
         "--simswarm-example",
         metavar="TEXT",
-        help="run only this example of one hypothesis test, as the report of its failure says",
+        help="replay one example of a Hypothesis test; copy TEXT from the failure report",
     )
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker, and the profile before hypothesis's plugin loads it."""
+    """Register the `simswarm` marker and the Hypothesis settings profile."""
     config.addinivalue_line("markers", MARKER)
     if config.getoption("hypothesis_profile", None) == "simswarm":
         import_module("simswarm.testing.profile")
@@ -90,11 +97,13 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         return
     match session.items:
         case [pytest.Function() as test]:
-            from simswarm.testing.examples import run_only
+            from simswarm.testing.examples import restrict_to_example
 
-            run_only(example, test.function)
+            restrict_to_example(example, test.function)
         case _:
-            raise pytest.UsageError("--simswarm-example belongs to one test: name it as FILE::TEST")
+            raise pytest.UsageError(
+                "--simswarm-example requires exactly one test: select it as FILE::TEST"
+            )
 
 
 # ── scenario files ───────────────────────────────────────────────────────────────────────────
@@ -116,72 +125,79 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate one test for each of the marker's seeds."""
     if not {"simswarm_seed", "new_swarm"} & set(metafunc.fixturenames):
         return
-    seeds = _marked(metafunc.definition).get("seeds")
+    seeds = _get_marker_arguments(metafunc.definition).get("seeds")
     if seeds is None:
         return
     chosen = range(seeds) if isinstance(seeds, int) else list(seeds)
     if not chosen:
-        message = f"seeds={seeds!r} would run no test; seeds=20 runs 20, seed=0 runs one"
-        pytest.fail(f"{_place(metafunc.definition)}: {message}", pytrace=False)
+        message = f"seeds={seeds!r} would run no test; use seeds=20 for 20 seeds, or seed=0 for one"
+        pytest.fail(f"{_format_marker_location(metafunc.definition)}: {message}", pytrace=False)
     if metafunc.config.getoption("simswarm_seed") is None:
         if "simswarm_seed" not in metafunc.fixturenames:
             metafunc.fixturenames.append("simswarm_seed")
         metafunc.parametrize("simswarm_seed", chosen, ids=[f"seed{seed}" for seed in chosen])
 
 
-def _marked(node: pytest.Item) -> dict[str, Any]:
-    """Return the arguments of a test's markers; the nearest marker wins."""
+def _get_marker_arguments(node: pytest.Item) -> dict[str, Any]:
+    """Merge the arguments of a test's `simswarm` markers; the closest marker takes precedence."""
     arguments: dict[str, Any] = {}
     for marker in reversed(list(node.iter_markers("simswarm"))):
         if marker.args:
-            raise pytest.UsageError(f"{node.nodeid}: the marker simswarm takes names: managers=5")
+            raise pytest.UsageError(
+                f"{node.nodeid}: the simswarm marker takes only keyword arguments, "
+                "such as managers=5"
+            )
         arguments.update(marker.kwargs)
     return arguments
 
 
-def _place(test: pytest.Item) -> str:
+def _format_marker_location(test: pytest.Item) -> str:
     file, line, _ = test.location
     return f"{file}:{(line or 0) + 1}: marker simswarm"
 
 
-def _seed(test: pytest.Item) -> int:
-    """Return the seed of a test: from the option, else from the marker, else 1."""
+def _get_test_seed(test: pytest.Item) -> int:
+    """Return a test's seed: `--simswarm-seed` if given, else the marker's seed, else 1."""
+    from simswarm.swarm.base.entropy import parse_seed
+
     forced_seed: int | None = test.config.getoption("simswarm_seed")
     parameters = getattr(getattr(test, "callspec", None), "params", {})
-    marked = parameters.get("simswarm_seed", _marked(test).get("seed", 1))
-    return int(marked) if forced_seed is None else forced_seed
+    marked = parameters.get("simswarm_seed", _get_marker_arguments(test).get("seed", 1))
+    return parse_seed(marked if forced_seed is None else forced_seed)
 
 
 @pytest.fixture
 def simswarm_seed(request: pytest.FixtureRequest) -> int:
-    """The seed of this test: from the option, else from the marker, else 1."""
-    return _seed(request.node)
+    """The seed of this test: `--simswarm-seed` if given, else the marker's seed, else 1."""
+    return _get_test_seed(request.node)
 
 
 @pytest.fixture(scope="session")
 def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
-    """Creates swarms: `new_swarm(managers=5, workers=0, seed=3)`, like `simswarm.Cluster`.
+    """A factory for swarms, called like `simswarm.Cluster`: `new_swarm(managers=5, seed=3)`.
 
-    Arguments that are left out come from the test's marker `simswarm`.
+    Omitted arguments are taken from the test's `simswarm` marker.
     """
     forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
-    def make(*args: Any, **given: Any) -> RecordedCluster:
+    def make(*args: Any, **overrides: Any) -> RecordedCluster:
         from simswarm.testing.failures import save_if_test_fails
         from simswarm.testing.recorded import RecordedCluster
 
         test = pytestconfig.stash[_TEST]
-        settings = {name: value for name, value in _marked(test).items() if name != "seeds"}
+        settings = {
+            name: value for name, value in _get_marker_arguments(test).items() if name != "seeds"
+        }
         settings |= {
-            "seed": _seed(test),
+            "seed": _get_test_seed(test),
             **dict(zip(_POSITIONAL[: len(args)], args, strict=True)),
-            **given,
+            **overrides,
         }
         if forced_seed is not None:
             settings["seed"] = forced_seed
-        made = RecordedCluster(**settings)
-        save_if_test_fails(made)
-        return made
+        cluster = RecordedCluster(**settings)
+        save_if_test_fails(cluster)
+        return cluster
 
     return make
 
@@ -193,11 +209,11 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    from simswarm.files.problems import errors_at
+    from simswarm.files.problems import attribute_errors_to_call
     from simswarm.swarm.base.errors import ScenarioError
 
     try:
-        with errors_at(_place(request.node)):
+        with attribute_errors_to_call(_format_marker_location(request.node)):
             return new_swarm(seed=simswarm_seed)
     except ScenarioError as error:
         raise pytest.fail.Exception(error.message, pytrace=False) from None
@@ -207,7 +223,7 @@ def swarm(
 def docker_swarm(
     request: pytest.FixtureRequest, simswarm_seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[DockerSwarm]:
-    """A fresh swarm behind the Docker Engine API, with a manual clock. `DOCKER_HOST` names it.
+    """A fresh swarm behind the Docker Engine API, with a manual clock. Sets `DOCKER_HOST`.
 
     The marker `simswarm` configures it.
     """
@@ -218,9 +234,9 @@ def docker_swarm(
         reported.extend(new)
         return "\n".join(new)
 
-    with closing(_new_docker_swarm(request.node, simswarm_seed)) as served:
+    with closing(_create_docker_swarm(request.node, simswarm_seed)) as served:
         monkeypatch.setenv("DOCKER_HOST", served.docker_host)
-        for name in _OTHER_DAEMONS:
+        for name in _CONFLICTING_VARIABLES:
             monkeypatch.delenv(name, raising=False)
         request.node.stash[_UNREPORTED] = unreported
         yield served
@@ -229,20 +245,22 @@ def docker_swarm(
         pytest.fail(problems, pytrace=False)
 
 
-def _new_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
+def _create_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
     from simswarm.extras import needed_by
-    from simswarm.files.problems import errors_at
+    from simswarm.files.problems import attribute_errors_to_call
     from simswarm.swarm.base.errors import SimswarmError
 
     if sys.platform == "win32":
-        pytest.fail("the fixture docker_swarm needs Unix sockets: use WSL", pytrace=False)
-    settings = _marked(test)
+        pytest.fail(
+            "the docker_swarm fixture requires Unix sockets; on Windows, use WSL", pytrace=False
+        )
+    settings = _get_marker_arguments(test)
     if settings.pop("seeds", None) or test.config.getoption("simswarm_seed") is not None:
         settings["seed"] = seed  # otherwise a scenario keeps its own
     try:
         with needed_by("the fixture docker_swarm"):
             from simswarm.testing.docker_swarm import DockerSwarm
-        with errors_at(_place(test)):
+        with attribute_errors_to_call(_format_marker_location(test)):
             return DockerSwarm(**settings)
     except SimswarmError as error:
         raise pytest.fail.Exception(error.message, pytrace=False) from None
@@ -250,13 +268,13 @@ def _new_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Refuse a marker with an unknown argument, whichever fixtures the test uses."""
-    if not (marked := _marked(item)):
+    if not (marked := _get_marker_arguments(item)):
         return
     from simswarm.swarm.base.errors import ScenarioError
     from simswarm.testing.arguments import check_marker_keys
 
     try:
-        check_marker_keys(marked, _place(item))
+        check_marker_keys(marked, _format_marker_location(item))
     except ScenarioError as error:
         raise pytest.fail.Exception(error.message, pytrace=False) from None
 
@@ -268,10 +286,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_protocol(
     item: pytest.Item, nextitem: pytest.Item | None
 ) -> Generator[None, object, object]:
-    """Forget the runs of the previous test."""
+    """Record the current test, and clear the runs registered by the previous test."""
     item.config.stash[_TEST] = item
     if FAILURES in sys.modules:
-        sys.modules[FAILURES].forget()
+        sys.modules[FAILURES].clear_registered_run()
     return (yield)
 
 
@@ -286,10 +304,10 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         raise
     if problems := unreported():
         pytest.fail(problems, pytrace=False)
-    source = _remembered()
-    broken = getattr(source, "violations", ())
-    if broken:
-        text = "\n".join(f"{name}: {violation}" for name, violation in broken)
+    source = _get_last_run()
+    violations = getattr(source, "violations", ())
+    if violations:
+        text = "\n".join(f"{name}: {violation}" for name, violation in violations)
         pytest.fail(f"the swarm violated an invariant\n{text}", pytrace=False)
 
 
@@ -305,31 +323,35 @@ def pytest_runtest_makereport(
     if not failed and item.config.getoption("simswarm_save") != "all":
         return report
     error = None if call.excinfo is None else call.excinfo.value
-    lines = item.report_lines() if hasattr(item, "report_lines") else _report_lines(item, error)
+    lines = (
+        item.build_report_lines()
+        if hasattr(item, "build_report_lines")
+        else _build_report_lines(item, error)
+    )
     if lines and failed:
         report.sections.append((SECTION, "\n".join(lines)))
     return report
 
 
-def _remembered() -> Any:
-    return sys.modules[FAILURES].remembered() if FAILURES in sys.modules else None
+def _get_last_run() -> Any:
+    return sys.modules[FAILURES].get_last_run() if FAILURES in sys.modules else None
 
 
-def _report_lines(item: pytest.Item, error: BaseException | None) -> list[str]:
-    source = _remembered()
+def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[str]:
+    source = _get_last_run()
     if source is None:
         return []
     from simswarm.testing import failures
 
     _, _, test = item.nodeid.partition("::")
-    words = ["pytest", f"{failures.relative_path(item.path)}::{test}"]
+    words = ["pytest", f"{failures.make_relative_to_cwd(item.path)}::{test}"]
     seed = item.config.getoption("simswarm_seed")
     if seed is not None:
         words.append(f"--simswarm-seed={seed}")
-    if example := failures.remembered_example():
+    if example := failures.get_last_example():
         words.append(f"--simswarm-example={example}")
     by_check = isinstance(error, failures.CheckFailed) or bool(getattr(source, "violations", ()))
-    folder, command = failures.runs_folder(item.config), shlex.join(words)
+    folder, command = failures.get_runs_directory(item.config), shlex.join(words)
     try:
         return failures.save_run(source, folder, item.name, command, by_check=by_check).lines()
     except OSError as error:
@@ -342,7 +364,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     texts = [text for report in failed for name, text in report.sections if name == SECTION]
     kept = sum("simswarm replay" in text for text in texts)
     if kept:
-        from simswarm.testing.failures import runs_folder
+        from simswarm.testing.failures import get_runs_directory
 
         runs = f"{kept} failed run{'' if kept == 1 else 's'}"
-        terminalreporter.write_line(f"simswarm: {runs} saved in {runs_folder(config)}")
+        terminalreporter.write_line(f"simswarm: {runs} saved in {get_runs_directory(config)}")

@@ -11,7 +11,7 @@ Invariants:
         later. So its effects (such as a deadline ten seconds later) never coincide with another
         event, where the order would be undefined.
 
-Not here: the report of a failed test (`failures.py`).
+The report of a failed test is built in `failures.py`.
 """
 
 from __future__ import annotations
@@ -25,37 +25,46 @@ from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.runner.environment import SwarmEnvironment
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.stacks import parse_docker_action
-from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, Duration, Instant, format_duration
 from simswarm.swarm.model.specs import ServiceSpec
-from simswarm.testing.arguments import stack_setting
+from simswarm.testing.arguments import convert_stack_argument
 
 OFFSETS = 400
-"""Number of different microseconds for events."""
-_NAME = "steered"
+"""The number of distinct microsecond offsets that are assigned to events (I2)."""
+_NAME = "recorded"
 
 
 class RecordedCluster(Cluster):
-    """A `simswarm.Cluster` that records its events."""
+    """A `simswarm.Cluster` that records its events, so that its run can be saved as a scenario."""
 
     _shares_objects = False
 
     def __init__(self, managers: int = 3, workers: int = 3, seed: int = 1, **settings: Any) -> None:
-        """Start a swarm; see `simswarm.Cluster`."""
-        settings["stack"] = stack_setting(settings.get("stack"))
+        """Form a swarm.
+
+        Args:
+            managers: The number of managers.
+            workers: The number of workers.
+            seed: The random seed of the simulation.
+            **settings: Further arguments of `simswarm.Cluster`, such as `stack`.
+        """
+        settings["stack"] = convert_stack_argument(settings.get("stack"))
+        seed = parse_seed(seed)
         super().__init__(managers, workers, seed, **settings)
         self.seed = seed
         self.events: list[dict[str, Any]] = []
         """The events so far, as in a scenario."""
         self._stack = settings.pop("stack")
-        given = {key: settings.pop(key, None) for key in ("env", "images")}
+        top_level = {key: settings.pop(key, None) for key in ("env", "images")}
         begin = settings.pop("begin", None)
         cluster = {"managers": managers, "workers": workers, **settings}
         self._parts: dict[str, Any] = {"seed": seed, "cluster": cluster}
         if begin is not None:
             self._parts["begin"] = begin
-        self._parts |= {key: dict(value) for key, value in given.items() if value is not None}
+        self._parts |= {key: dict(value) for key, value in top_level.items() if value is not None}
         self._action_count = -1  # a scenario numbers its events from 0
 
     def __repr__(self) -> str:
@@ -65,22 +74,22 @@ class RecordedCluster(Cluster):
 
     @property
     def now(self) -> float:
-        """Seconds since the swarm was up."""
+        """The simulated time, in seconds since the swarm was formed."""
         return self._runner.world.t / 1e9
 
     @property
     def env(self) -> SwarmEnvironment:
-        """Refuse processes: no scenario can contain them, so a failure couldn't be reproduced."""
-        raise Unsupported("a recorded swarm can't run processes", "use simswarm.Cluster")
+        """Unsupported, because a scenario cannot record SimPy processes. Raises `Unsupported`."""
+        raise Unsupported("a recorded swarm can't run SimPy processes", "use simswarm.Cluster")
 
     def _advance_to(self, to: Instant) -> None:
-        whole = (to + MILLISECOND // 2) // MILLISECOND * MILLISECOND
-        if whole <= self._runner.world.t:
-            whole = (self._runner.world.t // MILLISECOND + 1) * MILLISECOND
-        super()._advance_to(whole - 1)
+        rounded = (to + MILLISECOND // 2) // MILLISECOND * MILLISECOND
+        if rounded <= self._runner.world.t:
+            rounded = (self._runner.world.t // MILLISECOND + 1) * MILLISECOND
+        super()._advance_to(rounded - 1)
 
-    def _advance_to_event(self) -> None:
-        """Advance by some microseconds, a different number for every event (I2)."""
+    def _advance_to_distinct_event_time(self) -> None:
+        """Advance the clock by some microseconds, so that each event has a distinct time (I2)."""
         world = self._runner.world
         offset = len(self.events) % OFFSETS + 1
         due = world.t // MILLISECOND * MILLISECOND + offset * MICROSECOND
@@ -92,12 +101,23 @@ class RecordedCluster(Cluster):
     # ── actions ──────────────────────────────────────────────────────────────────────────────
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
-        """Run a docker command line and return its output; see `simswarm.Cluster`."""
+        """Run and record a docker command.
+
+        Args:
+            line: The command line, such as `"service ls"`.
+            stdin: The command's standard input.
+
+        Returns:
+            The command's output.
+
+        Raises:
+            CommandFailed: The command failed. It is recorded with `may_fail`.
+        """
         action = parse_docker_action(line.strip(), stdin, self._runner.scenario, self._files)
         self._action_count += 1
-        self._advance_to_event()
-        written = action.model_dump(exclude_none=True)
-        self._record_event(docker=action.command if len(written) == 1 else written)
+        self._advance_to_distinct_event_time()
+        fields = action.model_dump(exclude_none=True)
+        self._record_event(docker=action.command if len(fields) == 1 else fields)
         try:
             return self._run_docker(action)
         except CommandFailed:
@@ -105,14 +125,28 @@ class RecordedCluster(Cluster):
             raise
 
     def follow(self, line: str) -> StreamingCommand:
-        """Refuse the command: no scenario can contain it, so a failure couldn't be reproduced."""
-        hint = "ask for docker('service logs …') again, or use simswarm.Cluster"
-        raise Unsupported("a recorded swarm can't be followed", hint)
+        """Refuse to stream a command's output, because a scenario cannot record that.
+
+        Args:
+            line: The command line. It is ignored.
+
+        Returns:
+            Nothing; the method always raises.
+
+        Raises:
+            Unsupported: Always. Use `simswarm.Cluster` instead.
+        """
+        hint = "call docker('service logs …') repeatedly, or use simswarm.Cluster"
+        raise Unsupported("a recorded swarm doesn't support streaming output with follow()", hint)
 
     def act(self, **action: Any) -> None:
-        """Execute an event of a scenario now."""
+        """Execute and record a scenario event. A refused event is not recorded.
+
+        Args:
+            **action: The event in scenario syntax, as in `act(crash="m1")`.
+        """
         at = len(self.events)
-        self._advance_to_event()
+        self._advance_to_distinct_event_time()
         self._record_event(**action)
         try:
             super().act(**action)
@@ -126,12 +160,14 @@ class RecordedCluster(Cluster):
 
     @property
     def stack_services(self) -> tuple[ServiceSpec, ...]:
-        """The services of `stack`, as its file has them."""
+        """The specs of the services in `stack`, as initially deployed."""
         return self._runner.scenario.services
 
-    def newest_specs(self) -> dict[str, int]:
-        """Return the highest version of each service's spec, including ones that were rolled back.
-        A task with a lower one has seen its service change."""
+    def get_latest_spec_versions(self) -> dict[str, int]:
+        """Return the highest spec version of each service, including rolled-back versions.
+
+        A task with a lower version was created before its service last changed.
+        """
         known = self._view.committed.services_by_name
         services = {name: known[name].service for name in sorted(known)}
         return {
@@ -149,13 +185,14 @@ class RecordedCluster(Cluster):
         expect: list[dict[str, Any]] | None = None,
         beside: Path | None = None,
     ) -> str:
-        """Return the text of a scenario that repeats the run so far.
+        """Return the YAML source of a scenario that reproduces the run so far.
 
         Args:
-            name: the scenario's name.
-            title: the scenario's title.
-            expect: its expectations.
-            beside: the folder of the scenario's file; paths of stack files are relative to it.
+            name: The scenario's name.
+            title: The scenario's title.
+            expect: Expectations to include, in scenario syntax.
+            beside: The directory in which the scenario will be saved. The stack file's path is
+                written relative to it. The default is the working directory.
         """
         parts: dict[str, Any] = {"simswarm": 1, "name": name}
         if title:
@@ -177,17 +214,29 @@ class RecordedCluster(Cluster):
         if expect:
             parts["expect"] = expect
         parts["until"] = format_duration(self._runner.world.t // MICROSECOND * MICROSECOND)
-        comments = (f"# warning: {one!r}\n" for one in self.file_warnings)
-        return "".join(comments) + as_file(parts)
+        comments = (f"# warning: {warning!r}\n" for warning in self.file_warnings)
+        return "".join(comments) + format_scenario_data(parts)
 
     def scenario_text(self, name: str, folder: Path) -> str:
-        """Return the scenario of a failed test (`failures.py`)."""
+        """Return the YAML source of the scenario to save when a test fails.
+
+        Args:
+            name: The scenario's name.
+            folder: The directory in which the scenario will be saved.
+        """
         return self.scenario(name, beside=folder)
 
     def replay(self, text: str) -> tuple[Run, bool]:
-        """Run a scenario of this swarm, and return True if it reached exactly the same state."""
+        """Run a recorded scenario, and compare its execution with this swarm's.
+
+        Args:
+            text: The scenario's YAML source, as returned by `scenario`.
+
+        Returns:
+            The finished run, and a boolean that is True if its digest equals this swarm's digest.
+        """
         from simswarm.api import run
 
         self._runner.advance(self._runner.world.t)
-        done = run(text, shares_objects=False)
-        return done, done.digest == self.digest
+        replayed = run(text, shares_objects=False)
+        return replayed, replayed.digest == self.digest

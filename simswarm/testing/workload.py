@@ -12,7 +12,7 @@ Invariants:
     I1. A forced update to a good image restores every service, whatever happened to it: no
         constraint, limit or reservation keeps its tasks from all nodes.
 
-Not here: faults (`drawn_faults.py`).
+Faults are generated in `drawn_faults.py`.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import EventData, Scope, TimeSlot, drain_node
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Replicated, ServiceSpec
-from simswarm.testing.drawn_faults import DrawnNumbers
+from simswarm.testing.drawn_faults import HypothesisRandomSource
 
 IMAGES = ("app:1", "app:2")
 BAD_IMAGE = "app:bad"
@@ -36,26 +36,28 @@ BEHAVIOUR = {
     BAD_IMAGE: {"exit": {"after": "1s", "code": 1}},
     JOB_IMAGE: {"exit": {"after": "2s..6s", "code": 0}},
 }
-"""The behaviour of images that differ from the default."""
+"""The simulated behaviour of each generated image that does not use the defaults."""
 Services = Mapping[str, Any]
 """Services as in a stack file."""
 
 
-def long_running(services: Services) -> tuple[str, ...]:
+def list_long_running_services(services: Services) -> tuple[str, ...]:
     """Return the services whose tasks keep running: all but jobs."""
     return tuple(name for name in services if not name.startswith("job"))
 
 
-def images(services: Services, events: Sequence[EventData]) -> dict[str, Any]:
-    """Return the behaviour of those images in use that differ from the default."""
+def select_image_settings(services: Services, events: Sequence[EventData]) -> dict[str, Any]:
+    """Return the behavior settings of the non-default images that the services or events use."""
     used = [service["image"] for service in services.values()]
     used += [event["update"].get("image") for event in events if "update" in event]
     return {image: behaviour for image, behaviour in BEHAVIOUR.items() if image in used}
 
 
-def operation(dice: Dice, scope: Scope, slot: TimeSlot, services: Services) -> list[EventData]:
+def draw_operation(
+    dice: RandomStream, scope: Scope, slot: TimeSlot, services: Services
+) -> list[EventData]:
     """Draw an event that changes a generated service, drains a node or makes a container exit."""
-    name = dice.choice(long_running(services))
+    name = dice.choice(list_long_running_services(services))
     action: EventData
     match dice.choice(("scale", "update", "fail", "force", "rollback", "drain", "exit")):
         case "scale" if name in scope.services:
@@ -76,20 +78,25 @@ def operation(dice: Dice, scope: Scope, slot: TimeSlot, services: Services) -> l
     return [{"at": format_duration(slot.at), **action}]
 
 
-def without_endless_updates(events: Sequence[EventData]) -> list[EventData]:
-    """Leave out all changes of services if a node loses its disk. An update may start a task on
-    that node before it counts as down, and then waits for the task without a time limit."""
-    if any(map(_loses_disk, events)):
-        return [event for event in events if not _changed_services(event)]
+def drop_updates_if_disk_is_lost(events: Sequence[EventData]) -> list[EventData]:
+    """Return the events without service updates if any event makes a node lose its disk.
+
+    An update may assign a task to that node before it is marked as down, and then waits for the
+    task indefinitely.
+    """
+    if any(map(_is_disk_loss_event, events)):
+        return [event for event in events if not _list_changed_services(event)]
     return list(events)
 
 
-def _loses_disk(event: EventData) -> bool:
+def _is_disk_loss_event(event: EventData) -> bool:
     return event.get("crash", {}).get("lose") == "disk" or "corrupt" in event.get("disk", {})
 
 
-def final_commands(services: Sequence[ServiceSpec], events: Sequence[EventData]) -> list[EventData]:
-    """Return an operator's last commands, each repeated until the swarm accepts it.
+def build_final_commands(
+    services: Sequence[ServiceSpec], events: Sequence[EventData]
+) -> list[EventData]:
+    """Return the docker commands that undo drains and service changes, retried until accepted.
 
     Drained nodes are activated again, because a drain that waited for a leader may have arrived
     after its undoing. Changed services get their first image and replicas back by a forced update:
@@ -97,21 +104,21 @@ def final_commands(services: Sequence[ServiceSpec], events: Sequence[EventData])
     waits for an operator.
     """
     drained = dict.fromkeys(event["drain"] for event in events if "drain" in event)
-    changed = [name for event in events for name in _changed_services(event)]
+    changed = [name for event in events for name in _list_changed_services(event)]
     commands = [f"node update --availability active {node}" for node in drained]
-    commands += [restoring_command(service) for service in services if service.name in changed]
+    commands += [build_restore_command(service) for service in services if service.name in changed]
     return [{"docker": {"command": command, "retry": "1s"}} for command in commands]
 
 
-def restoring_command(service: ServiceSpec) -> str:
-    """Return the forced update that gives a service this spec's image and replicas."""
+def build_restore_command(service: ServiceSpec) -> str:
+    """Return the forced update command that restores a service's image and replica count."""
     flags = f"--force --image {service.task.container.image}"
     if isinstance(service.mode, Replicated):
         flags += f" --replicas {service.mode.replicas}"
     return f"service update {flags} {service.name}"
 
 
-def _changed_services(event: EventData) -> tuple[str, ...]:
+def _list_changed_services(event: EventData) -> tuple[str, ...]:
     """Return the services whose spec an event changes."""
     if "update" in event:
         return (event["update"]["service"],)
@@ -121,11 +128,11 @@ def _changed_services(event: EventData) -> tuple[str, ...]:
 
 
 def generated_services(maximum: int) -> st.SearchStrategy[dict[str, Any]]:
-    """Return a strategy for up to this number of services, by name."""
-    return st.lists(_service(), max_size=maximum).map(_named)
+    """Return a Hypothesis strategy for a dictionary of up to `maximum` services, keyed by name."""
+    return st.lists(_draw_service(), max_size=maximum).map(_assign_service_names)
 
 
-def _named(services: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+def _assign_service_names(services: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     return {
         f"{'job' if service['image'] == JOB_IMAGE else 's'}{number}": service
         for number, service in enumerate(services, 1)
@@ -133,8 +140,8 @@ def _named(services: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
 
 
 @st.composite
-def _service(draw: st.DrawFn) -> dict[str, Any]:
-    dice = Dice(DrawnNumbers(draw))
+def _draw_service(draw: st.DrawFn) -> dict[str, Any]:
+    dice = RandomStream(HypothesisRandomSource(draw))
     kind = dice.choice(("replicated", "global", "job"))
     deploy: dict[str, Any]
     if kind == "job":

@@ -1,5 +1,6 @@
-"""The two worlds that a node can run in. They supply what `swarm` lacks: clock, chance and IO.
+"""The two runtime environments ("worlds") that provide a node with time, randomness and I/O.
 
-`sim` has simulated time, networks, disks and container engines, with their faults. `live` has real
-processes, sockets, files and a Docker engine.
+The node code in `swarm` has no access to any of these by itself. `sim` simulates time, networks,
+disks and container engines, with fault injection. `live` uses real processes, sockets, files and a
+Docker engine.
 """

@@ -1,6 +1,7 @@
-"""`python -m tests.acceptance [ID …]`: run the rows' tests and write `tests/acceptance.md`.
+"""Run the acceptance tests and write `tests/acceptance.md`.
 
-An id may be cut short: `rep` runs that area, and leaves what the table says of the others.
+Usage: `python -m tests.acceptance [ID …]`. An id may be a prefix: `rep` runs that area, and keeps
+the table's rows for the other areas.
 """
 
 from __future__ import annotations

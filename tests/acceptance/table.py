@@ -1,10 +1,9 @@
-"""The table of acceptance tests: the rules that Swarm's own tests assert, and the tests that prove
-them here.
+"""The acceptance table, which maps the rules that Swarm's own tests assert to our tests.
 
-`rows/*.toml` lists the rules, one file per area. A test proves a rule if its name begins with the
-rule's id, wherever it is under `tests/`: `test_rep07_…`, or `test_rep07_rep08_…` for both. A rule
-that needs something that isn't built says so (`needs`), and one that doesn't apply says why
-(`moot`). `python -m tests.acceptance` writes the table.
+`rows/*.toml` lists the rules, one file per area. A test anywhere under `tests/` proves a rule if
+its name begins with the rule's id: `test_rep07_…`, or `test_rep07_rep08_…` for two rules. A rule
+that depends on an unimplemented feature has the key `needs`, and a rule that doesn't apply gives
+the reason in `moot`. `python -m tests.acceptance` writes the table.
 """
 
 from __future__ import annotations

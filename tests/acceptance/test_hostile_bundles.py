@@ -1,4 +1,4 @@
-"""Bundles from elsewhere: damaged, swollen or lying ones are refused, and run nothing."""
+"""Damaged, oversized or forged bundles are refused, and execute no code."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.files import userfiles
-from simswarm.live.compare.judging import compare
-from simswarm.live.compare.sides import of_bundle, of_run
+from simswarm.live.compare.evaluation import compare
+from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.runner.results.bundle import Bundle
 from simswarm.swarm.base.errors import ScenarioError
 from tools.recordings import read_recording
@@ -91,7 +91,7 @@ def test_a_trace_that_is_one_endless_line_is_damaged(codes):
 
 @pytest.mark.parametrize("ending", [b"", b"\x01\0\0\0"], ids=["honest", "lying"])
 def test_a_trace_that_unpacks_to_too_much_is_refused(codes, monkeypatch, ending):
-    monkeypatch.setattr(userfiles, "MOST_UNPACKED", 100_000)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_BYTES", 100_000)
     bomb = gzip.compress(b'{"t":1,"node":"m1","kind":"x"}\n' * 6_000, 1)
     ends = codes(
         only=("trace --node m2",), **{"trace.ndjson.gz": bomb[: -len(ending) or None] + ending}
@@ -109,33 +109,33 @@ def test_a_long_trace_is_read_however_well_it_was_packed(good):
 
 
 def test_a_trace_that_is_too_large_is_not_called_damaged(good, monkeypatch, capsys):
-    monkeypatch.setattr(userfiles, "MOST_UNPACKED", 1_000)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_BYTES", 1_000)
     assert run(["trace", str(good)]) == 2
     said = capsys.readouterr().err
     assert "its trace is too large: it unpacks to more than 1,000 bytes" in said
 
 
 def test_a_trace_of_too_many_records_is_refused(good, monkeypatch, capsys):
-    monkeypatch.setattr(userfiles, "MOST_LINES", 10)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_LINES", 10)
     assert run(["plot", str(good)]) == 2
     assert "its trace is too large: more than 10 lines" in capsys.readouterr().err
 
 
 def test_a_recording_that_unpacks_to_too_much_is_refused(tmp_path, monkeypatch):
-    monkeypatch.setattr(userfiles, "MOST_UNPACKED", 100_000)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_BYTES", 100_000)
     record = b'{"run":1,"t":1,"kind":"x"}\n'
     (tmp_path / "bomb.jsonl.gz").write_bytes(gzip.compress(record * 12_000))
     with pytest.raises(OSError, match="too large: it unpacks to more than"):
         read_recording(tmp_path / "bomb.jsonl.gz")
 
 
-def test_a_part_that_is_there_twice_is_refused(good, tmp_path, capsys):
+def test_a_duplicate_part_is_refused(good, tmp_path, capsys):
     other = tmp_path / "other.swrun"
     other.write_bytes(good.read_bytes())
     with pytest.warns(UserWarning, match="Duplicate"), zipfile.ZipFile(other, "a") as archive:
         archive.writestr("result.json", "{}")
     assert run(["diff", str(other), str(good)]) == 2
-    assert "a part is there twice" in capsys.readouterr().err
+    assert "the archive has duplicate entries" in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -156,13 +156,13 @@ def test_a_locked_scenario_reads_no_other_file(codes, lock, capsys):
         b'{"t":1,"node":"m1","kind":"raft.role","term":"x","role":5}',
     ],
 )
-def test_records_that_are_none_end_in_2_or_are_shown(codes, line):
+def test_malformed_records_exit_with_2_or_are_shown(codes, line):
     assert set(codes(**{"trace.ndjson.gz": gzip.compress(line + b"\n")}).values()) <= {0, 1, 2, 3}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("value", [None, 5, [1], {"a": 1}])
-def test_results_of_another_shape_are_no_bug(codes, good, value):
+def test_malformed_results_cause_no_internal_error(codes, good, value):
     result = parts_of(good, "result.json")
     for field in result:
         other = json.dumps({**result, field: value}).encode()
@@ -173,7 +173,7 @@ def test_results_of_another_shape_are_no_bug(codes, good, value):
 
 
 @pytest.mark.slow
-def test_flipped_bytes_never_end_in_a_bug(codes, good):
+def test_flipped_bytes_never_cause_an_internal_error(codes, good):
     rng = random.Random(1)
     whole = good.read_bytes()
     for _ in range(30):
@@ -223,9 +223,9 @@ def test_a_result_without_its_end_cannot_be_compared(codes, capsys):
 
 
 def test_two_different_stories_cannot_be_compared(good):
-    web = of_bundle(Bundle(good))
-    stranger = of_run(simswarm.run(SCENARIO.replace("web", "db")))
-    quiet = of_run(simswarm.run(SCENARIO.partition("stack")[0]))
+    web = read_bundle_history(Bundle(good))
+    stranger = read_run_history(simswarm.run(SCENARIO.replace("web", "db")))
+    quiet = read_run_history(simswarm.run(SCENARIO.partition("stack")[0]))
     for first, second in ((web, stranger), (quiet, web), (quiet, quiet)):
         with pytest.raises(ScenarioError, match="can't be compared: no step"):
             compare([first], [second])

@@ -1,4 +1,4 @@
-"""Files from elsewhere are data: what would run in other programs' hands is refused here."""
+"""Untrusted files are treated as data: content that other programs would execute is refused."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.subject import read_subject
+from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.plan import stack_plan
 from simswarm.cli.app import run
 from simswarm.runner.runner import ScenarioRunner
@@ -46,23 +46,23 @@ def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, c
     Path("bare.yaml").write_text(
         "simswarm: 1\nstack: stack.yml\nexpect: [converged: {within: 20s}]"
     )
-    subject = read_subject([STACK], None, {})
-    reports = [" ".join(map(str, subject.guesses))]
-    for command in (["run", "bare.yaml"], ["plan", "stack.yml", "stack.yml"]):
+    audit_input = read_audit_input([STACK], None, {})
+    reports = [" ".join(map(str, audit_input.assumptions))]
+    for command in (["run", "bare.yaml", "-v"], ["plan", "stack.yml", "stack.yml"]):
         assert run(command) == 0
         reports.append("".join(capsys.readouterr()))
     for report in reports:
         assert "cluster.workers=7" in report
         assert "cluster.node.memory=32g" in report
     assert run(["init", "stack.yml"]) == 0
-    scenarios += [subject.scenario, load_scenario("scenario.yaml")]
+    scenarios += [audit_input.scenario, load_scenario("scenario.yaml")]
     expected = load_scenario("bare.yaml").cluster.machines
     assert [scenario.cluster.machines for scenario in scenarios] == [expected] * 4
 
 
 def test_a_known_cluster_that_equals_the_default_does_not_grow():
     ON.write_text("simswarm: 1\ncluster: {managers: 3, workers: 3}")
-    assert read_subject([STACK], ON, {}).scenario.cluster == load_scenario(ON).cluster
+    assert read_audit_input([STACK], ON, {}).scenario.cluster == load_scenario(ON).cluster
 
 
 @pytest.mark.slow
@@ -80,13 +80,13 @@ def test_audit_adds_the_node_that_a_constraint_names_as_a_run_does():
     STACK.write_text(DEMANDING.replace("db01", "w9"))
     expected = load_scenario("simswarm: 1\nstack: stack.yml\n").cluster
     assert expected.workers == 9
-    assert read_subject([STACK], None, {}).scenario.cluster.machines == expected.machines
+    assert read_audit_input([STACK], None, {}).scenario.cluster.machines == expected.machines
 
 
 def test_the_nodes_assumed_for_the_stack_of_on_are_not_inherited():
     ON.write_text("simswarm: 1\nstack: stack.yml")
     small = Path("small.yml")
     small.write_text('version: "3.9"\nservices: {web: {image: "web:1"}}')
-    assert read_subject([small], ON, {}).scenario.cluster.workers == 3
+    assert read_audit_input([small], ON, {}).scenario.cluster.workers == 3
     plan = stack_plan.plan_change(small, small, on=load_scenario(ON))
     assert plan.cluster == "3 managers, 3 workers"

@@ -1,4 +1,4 @@
-"""Swarms whose managers make snapshots all the time: every invariant holds, runs are equal."""
+"""With frequent snapshots, every invariant holds and runs stay deterministic."""
 
 from __future__ import annotations
 

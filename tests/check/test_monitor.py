@@ -1,4 +1,4 @@
-"""The monitor follows a manager for as long as it has effects."""
+"""The monitor tracks a stopped manager until its pending writes have ended."""
 
 import simswarm
 
@@ -16,4 +16,4 @@ events:
 until: 6s
 """)
     assert [call.get("error") for call in done.trace.records("call")][-1] is None
-    assert [one.name for one in done.invariants if not one.holds] == []
+    assert [invariant.name for invariant in done.invariants if not invariant.holds] == []

@@ -1,8 +1,8 @@
-"""Whole swarms with a bug planted in the code under test: the invariant of that name sees it.
+"""Each invariant detects a matching bug that is planted in a full swarm.
 
-Method: patch one function of raft, replica, scheduler or orchestrator, run a small swarm through
-what brings the bug to light, and look at what the invariants found. Unpatched, the same runs are
-clean (last test).
+Each test patches one function of Raft, the replica, the scheduler or an orchestrator, runs a small
+swarm through a scenario that triggers the bug, and inspects the violations. One test checks that
+the same runs have no violation without a patch.
 """
 
 from __future__ import annotations
@@ -107,8 +107,10 @@ def test_a_follower_that_keeps_conflicting_entries(monkeypatch):
 
 
 def test_a_follower_that_applies_half_an_entry(monkeypatch):
-    whole = replica.Replica._changes
-    monkeypatch.setattr(replica.Replica, "_changes", lambda self, entry: whole(self, entry)[:-1])
+    whole = replica.Replica._decode_changes
+    monkeypatch.setattr(
+        replica.Replica, "_decode_changes", lambda self, entry: whole(self, entry)[:-1]
+    )
     swarm = Cluster(3, 1)
     convergence(swarm)
     assert broken(swarm) == {"state machine safety"}

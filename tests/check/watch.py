@@ -1,4 +1,4 @@
-"""An invariant together with the history that it reads, for entries written by a test."""
+"""A test harness that feeds handwritten log entries to an invariant and its history."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
-from simswarm.check.swarm.deadlines import LeaderStalls
+from simswarm.check.swarm.deadlines import LeaderStallDetector
 from simswarm.swarm.store import Change
 
 
@@ -19,7 +19,7 @@ class Watch:
         clock: Callable[[], int] = lambda: 7,
         elections: Callable[[], int] = lambda: 1,
     ) -> None:
-        self.history = CommittedHistory(clock, elections, LeaderStalls(clock))
+        self.history = CommittedHistory(clock, elections, LeaderStallDetector(clock))
         self.invariant = kind(self.history)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:

@@ -1,4 +1,4 @@
-"""The command line: what goes where, and how each command ends."""
+"""The command line: output streams, formats and exit codes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simswarm.cli.app import global_flags_first, run
+from simswarm.cli.app import move_global_flags_first, run
 from simswarm.cli.state import state
 from simswarm.hunt import determinism
 from simswarm.runner.results.bundle import Bundle
@@ -67,12 +67,13 @@ def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     assert code == 0
     assert "PASS  comes up" in out
     assert "margin" in out
-    assert re.search(r"1 of 1 expectation and (\d+) of \1 invariants held", out)
+    assert re.search(r"1 of 1 expectation passed; (\d+) of \1 invariants held", out)
     assert "swarm is up, leader m1" in out
     assert "tiny · 3 managers, 1 worker · network lan · seed 1" in out
-    assert "1 seed: an example, not a probability · processing takes no time in this model" in out
+    assert "this is one random run; use `sweep` for probabilities" in out
+    assert "managers and agents process messages instantly in this model" in out
     assert "again     simswarm run tiny.yaml --seed 1" in out
-    assert f"exactly   simswarm replay {newest(here).path.relative_to(here)}" in out
+    assert f"replay    simswarm replay {newest(here).path.relative_to(here)}" in out
     assert err == ""
 
 
@@ -81,7 +82,7 @@ def again(said: str) -> str:
     return line.removeprefix("  again").strip()
 
 
-def test_the_line_again_repeats_exactly_the_same_run(cli, here):
+def test_the_printed_rerun_command_repeats_the_same_run(cli, here):
     (here / "my swarm's.yaml").write_text((here / "tiny.yaml").read_text())
     words = ["--set", 'images={"nginx": {start: 3s}}', "--set", "cluster.workers=2"]
     words += ["--until", "20s", "--fork-at", "10s", "--seed", "7"]
@@ -101,7 +102,7 @@ def test_the_line_again_repeats_exactly_the_same_run(cli, here):
         assert newest(here).result["digest"] != digest
 
 
-def test_json_is_exactly_one_object_on_stdout_and_people_read_stderr(cli, here):
+def test_json_is_one_object_on_stdout_and_human_readable_output_is_on_stderr(cli, here):
     code, out, err = cli("run", "tiny.yaml", "--format", "json", "--seed", "3")
     assert code == 0
     result = json.loads(out)
@@ -124,15 +125,15 @@ def test_quiet_leaves_only_the_result(cli):
     assert out.splitlines()[0].startswith("  PASS  comes up")
 
 
-def test_a_failed_expectation_ends_in_1_and_names_its_line(cli, here):
+def test_a_failed_expectation_exits_with_1_and_names_its_line(cli, here):
     code, out, _ = cli("run", variant(here, "fail.yaml", "within: 14s", "within: 1s"))
     assert code == 1
     assert "FAIL  comes up" in out
     assert "at fail.yaml:8" in out
-    assert "this is   simswarm" in out
+    assert "version   simswarm" in out
 
 
-def test_an_open_question_ends_in_3(cli):
+def test_an_undecided_run_exits_with_3(cli):
     code, out, _ = cli("run", "tiny.yaml", "--until", "3s")
     assert code == 3
     assert "UNDECIDED  comes up" in out
@@ -143,7 +144,7 @@ def test_an_open_question_ends_in_3(cli):
     [
         (["run", "none.yaml"], "there is no file none.yaml"),
         (["run", "tiny.yaml", "--set", "cluster.managrs=5"], "did you mean 'managers'?"),
-        (["run", "tiny.yaml", "--set", "nonsense"], "is no setting"),
+        (["run", "tiny.yaml", "--set", "nonsense"], "is not of the form PATH=VALUE"),
         (["run", "tiny.yaml", "--until", "30"], "needs a unit"),
         (["run", "tiny.yaml", "--with", "crash: m1"], "--with needs --fork-at"),
         (["run", "tiny.yaml", "--fork-at", "5s", "--with", "crsh: m1"], "needs one action"),
@@ -153,14 +154,14 @@ def test_an_open_question_ends_in_3(cli):
         (["rnu"], "No such command"),
         (["replay", "none.swrun"], "there is no such file"),
         (["replay", "tiny.yaml"], "not a run bundle"),
-        (["trace", "last"], "there are only 0 bundles"),
+        (["trace", "last"], "found 0 of 1 required bundles"),
         (["diff", "one"], "diff compares two bundles"),
-        (["check"], "which file?"),
-        (["check", "--explain", "E999"], "there is no code E999"),
-        (["demo", "nope"], "there is no demo 'nope'"),
+        (["check"], "expected at least one file"),
+        (["check", "--explain", "E999"], "unknown error code E999"),
+        (["demo", "nope"], "unknown demo 'nope'"),
     ],
 )
-def test_bad_usage_ends_in_2_without_a_traceback(cli, words, message):
+def test_bad_usage_exits_with_2_without_a_traceback(cli, words, message):
     code, out, err = cli(*words)
     assert code == 2
     assert message in " ".join(err.split())
@@ -168,7 +169,7 @@ def test_bad_usage_ends_in_2_without_a_traceback(cli, words, message):
     assert out == ""
 
 
-def test_what_cannot_be_run_yet_is_refused_by_name_and_place(cli, here):
+def test_an_unsupported_feature_is_refused_with_its_name_and_location(cli, here):
     code, _, err = cli(
         "run", variant(here, "later.yaml", "crash: w1, for: 30s", "docker: container exec x ls")
     )
@@ -177,13 +178,13 @@ def test_what_cannot_be_run_yet_is_refused_by_name_and_place(cli, here):
     assert "not supported yet" in err
 
 
-def test_a_bug_ends_in_4_with_a_bundle_and_no_traceback(cli, here, monkeypatch):
+def test_a_bug_exits_with_4_with_a_bundle_and_no_traceback(cli, here, monkeypatch):
     from simswarm.runner.state.committed import CommittedState
 
     def fail(*_, **__) -> None:
         raise RuntimeError("planted")
 
-    monkeypatch.setattr(CommittedState, "_record_times", fail)
+    monkeypatch.setattr(CommittedState, "_record_task_timestamps", fail)
     code, _, err = cli("run", "tiny.yaml")
     assert code == 4
     assert "bug in simswarm: RuntimeError: planted" in err
@@ -193,7 +194,7 @@ def test_a_bug_ends_in_4_with_a_bundle_and_no_traceback(cli, here, monkeypatch):
     assert "Traceback" in cli("run", "tiny.yaml", "-v")[2]
 
 
-def test_an_interrupt_ends_in_130(cli, monkeypatch):
+def test_an_interrupt_exits_with_130(cli, monkeypatch):
     from simswarm.runner.runner import ScenarioRunner
 
     def stop(*_) -> None:
@@ -212,13 +213,13 @@ def test_verify_runs_again_in_a_second_process(cli):
 
 
 @pytest.mark.slow
-def test_a_run_that_is_not_the_same_again_ends_in_5_and_names_the_step(cli, monkeypatch):
-    honest = determinism.ask_new_process
+def test_a_nondeterministic_run_exits_with_5_and_names_the_step(cli, monkeypatch):
+    honest = determinism.run_in_subprocess
 
     def lying(request):
         return honest({**request, "lock": request["lock"].replace("seed: 1", "seed: 2")})
 
-    monkeypatch.setattr(determinism, "ask_new_process", lying)
+    monkeypatch.setattr(determinism, "run_in_subprocess", lying)
     code, out, _ = cli("run", "tiny.yaml", "--verify")
     assert code == 5
     assert "NOT DETERMINISTIC: step " in out
@@ -239,9 +240,9 @@ def test_replay_names_the_first_record_that_differs(cli, here, monkeypatch):
     from simswarm.runner import timeline
 
     cli("run", "tiny.yaml", "-q")
-    late = timeline.Timeline._schedule
+    late = timeline.Timeline._schedule_action
     monkeypatch.setattr(
-        timeline.Timeline, "_schedule", lambda self, at, *rest: late(self, at + 1, *rest)
+        timeline.Timeline, "_schedule_action", lambda self, at, *rest: late(self, at + 1, *rest)
     )
     code, out, _ = cli("replay", "last", "--verify")
     assert code == 5
@@ -259,13 +260,13 @@ def test_replay_to_a_moment_shows_the_state_there(cli):
     assert found["nodes"]["w1"]["up"] is False
 
 
-def test_a_bundle_of_another_engine_is_announced(cli, here, monkeypatch):
+def test_a_bundle_of_another_model_version_gets_a_warning(cli, here, monkeypatch):
     from simswarm.runner.results import result
 
-    made = result.ENGINE
+    made = result.MODEL_VERSION
     cli("run", "tiny.yaml", "-q")
-    monkeypatch.setattr(result, "ENGINE", 99)
-    assert f"made by engine {made}, this is engine 99" in cli("replay", "last")[2]
+    monkeypatch.setattr(result, "MODEL_VERSION", 99)
+    assert f"made by model version {made}, but this is model version 99" in cli("replay", "last")[2]
 
 
 def test_trace_filters_by_kind_node_and_time(cli):
@@ -287,7 +288,7 @@ def test_trace_filters_by_kind_node_and_time(cli):
 def test_trace_refuses_filters_that_can_match_nothing(cli):
     cli("run", "tiny.yaml", "-q")
     code, _, err = cli("trace", "last", "--node", "m9")
-    assert (code, "the run has no node 'm9'" in err) == (2, True)
+    assert (code, "--node: unknown node 'm9'" in err) == (2, True)
     code, _, err = cli("trace", "last", "--since", "30s", "--until", "10s")
     assert (code, "--since 30s is later than --until 10s" in err) == (2, True)
 
@@ -333,7 +334,7 @@ def test_a_fork_without_an_event_is_the_same_run(cli, here):
     assert newest(here).meta["fork"] == {"at": "12s", "with": []}
 
 
-def test_check_reports_everything_at_once_and_ends_in_2(cli, here):
+def test_check_reports_everything_at_once_and_exits_with_2(cli, here):
     bad = variant(here, "bad.yaml", "workers: 1", "worker: 1")
     code, out, _ = cli("check", "tiny.yaml", bad)
     assert code == 2
@@ -349,7 +350,7 @@ def test_the_demo_is_the_leader_crash(cli):
     code, out, _ = cli("demo")
     assert code == 0
     assert "leader-crash" in out
-    assert re.search(r"4 of 4 expectations and (\d+) of \1 invariants held", out)
+    assert re.search(r"4 of 4 expectations passed; (\d+) of \1 invariants held", out)
     assert "try it    simswarm run leader-crash" in out
     assert "worker-crash" in cli("demo", "--list")[1]
 
@@ -363,7 +364,7 @@ def test_the_list_of_demos_begins_with_the_questions_of_the_lessons(cli):
 def test_a_question_comes_before_the_story_and_its_answer_after_the_verdict(cli, here):
     file = variant(here, "lesson.yaml", "cluster:", "question: How long?\nlook_for: 15 s\ncluster:")
     err = cli("run", file, "--format", "json")[2]
-    assert re.search(r"Question: How long\?.*swarm is up.*PASS.*Look for: 15 s", err, re.DOTALL)
+    assert re.search(r"Question: How long\?.*swarm is up.*PASS.*Explanation: 15 s", err, re.DOTALL)
     assert "Press a key" not in err
 
 
@@ -382,9 +383,9 @@ def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_program_tells_about_itself(cli):
+def test_version_schema_and_doctor_describe_the_installation(cli):
     assert cli("--version")[1].startswith("simswarm 0.")
-    assert "engine" in cli("--version")[1]
+    assert "model version" in cli("--version")[1]
     schema = json.loads(cli("check", "--schema")[1])
     assert schema["title"] == "simswarm scenario"
     report = json.loads(cli("doctor", "--format", "json")[1])
@@ -402,10 +403,10 @@ def test_the_program_tells_about_itself(cli):
     ],
 )
 def test_global_flags_may_stand_anywhere(words, expected):
-    assert global_flags_first(words.split()) == expected.split()
+    assert move_global_flags_first(words.split()) == expected.split()
 
 
-@pytest.mark.parametrize(("flag", "expected"), [("--help", "demo"), ("--version", "engine")])
+@pytest.mark.parametrize(("flag", "expected"), [("--help", "demo"), ("--version", "model version")])
 def test_help_and_version_need_no_heavy_imports(flag, expected):
     heavy = (
         *("simpy", "pydantic", "numpy", "matplotlib", "cryptography", "yaml", "msgspec"),
@@ -427,7 +428,7 @@ def test_the_module_is_the_same_program():
 
 
 @pytest.mark.slow
-def test_a_reader_that_has_had_enough_ends_nothing_badly(cli, here):
+def test_a_closed_pipe_causes_no_error(cli, here):
     cli("run", "tiny.yaml", "-q")
     command = f"{sys.executable} -m simswarm trace last | head -1; echo ${{PIPESTATUS[0]}}"
     done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=False)
@@ -451,19 +452,19 @@ def test_optimised_python_is_refused():
     assert "without -O" in done.stderr
 
 
-def test_without_a_terminal_a_long_run_says_every_ten_seconds_how_far_it_is(capsys, monkeypatch):
+def test_without_a_terminal_a_long_run_reports_progress_every_ten_seconds(capsys, monkeypatch):
     from simswarm.cli import progress
 
     monkeypatch.setattr(progress, "LINE_PERIOD", 0.0)
     monkeypatch.setattr(progress.state, "format", "text")
     monkeypatch.setattr(progress.state, "quiet", False)
     monkeypatch.setattr(progress.state, "progress", True)
-    with progress.simulated_time() as shown:
+    with progress.show_simulation_progress() as shown:
         shown(90 * 10**9, 3600 * 10**9)
     assert capsys.readouterr().err == "  simulated 90 of 3600 s\n"
 
 
-def test_a_long_plan_says_its_rate_and_the_most_time_left(capsys, monkeypatch):
+def test_a_long_plan_reports_its_rate_and_maximum_remaining_time(capsys, monkeypatch):
     from simswarm.cli import progress
 
     now = [0.0]
@@ -471,19 +472,19 @@ def test_a_long_plan_says_its_rate_and_the_most_time_left(capsys, monkeypatch):
     monkeypatch.setattr(progress.state, "format", "text")
     monkeypatch.setattr(progress.state, "quiet", False)
     monkeypatch.setattr(progress.state, "progress", True)
-    with progress.settling() as shown:
+    with progress.show_convergence_progress() as shown:
         now[0] = 20.0
         shown(60 * 10**9, 1860 * 10**9)
     line = "  simulated 60 s, 3.0 × real time, at most 10 min left for this stack\n"
     assert capsys.readouterr().err == line
 
 
-def test_a_swarm_that_cannot_form_is_a_matter_of_its_settings(cli, here):
+def test_a_swarm_that_cannot_form_is_reported_as_a_settings_error(cli, here):
     slow = "cluster: {managers: 3, workers: 1, nodes: {w1: {service_time: 5m}}}"
     file = variant(here, "slow.yaml", "cluster: {managers: 3, workers: 1}", slow)
     code, _, err = cli("run", file)
     assert code == 2
-    assert "formation: 'docker swarm join' is not done after 600 s" in err
+    assert "formation: 'docker swarm join' has not finished after 600 s" in err
 
 
 def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, here, monkeypatch):
@@ -514,8 +515,8 @@ def test_no_secret_is_kept_if_all_variables_are_set_at_once(cli, here):
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
-        (("--env", "NOT_THERE"), "--env NOT_THERE: there is no such variable here"),
-        (("--env", "=1"), "--env: '' is no name of a variable"),
+        (("--env", "NOT_THERE"), "--env NOT_THERE: not set in the environment"),
+        (("--env", "=1"), "--env: invalid variable name ''"),
         (("--env-file", "none"), "--env-file: there is no file none"),
         (("--env-file", "tiny.yaml"), "--env-file tiny.yaml: line 1 is not NAME=value"),
     ],
@@ -535,7 +536,7 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
         [sys.executable, "-m", "simswarm", *words], capture_output=True, text=True, check=False
     )
     (failure,) = json.loads(done.stdout)["failures"]
-    assert f"FAIL  seeds 3, 4\n  again  {failure['again']}\n" in done.stderr
+    assert f"FAIL  seeds 3, 4 with cluster.workers=2\n  again  {failure['again']}\n" in done.stderr
     assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
     assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
 
@@ -581,7 +582,7 @@ def press_ctrl_c_before(monkeypatch, owner, name: str) -> None:
     [
         (ScenarioRunner, "advance", (), "undecided"),
         (ScenarioRunner, "finish", (), "pass"),
-        (determinism, "check_again", ("--verify",), "pass"),
+        (determinism, "verify_determinism", ("--verify",), "pass"),
         (Run, "save", (), "pass"),
     ],
 )

@@ -1,4 +1,4 @@
-"""`simswarm audit`, and the formats for pipelines."""
+"""The `simswarm audit` command, and the output formats for CI pipelines."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ import pytest
 
 import simswarm
 from simswarm.analysis.audit import auditor
-from simswarm.analysis.audit.saving import save_generated
+from simswarm.analysis.audit.saving import save_generated_file
 from simswarm.cli.app import run
-from simswarm.scenario.shipped import shipped_folder
+from simswarm.scenario.shipped import get_shipped_directory
 from tests.serve.served import served
 
 DB = """\
@@ -44,12 +44,12 @@ def answer(capsys, *words):
 
 
 def keys(said):
-    return [(one["check"], one["service"]) for one in said["findings"]]
+    return [(finding["check"], finding["service"]) for finding in said["findings"]]
 
 
 @pytest.mark.slow
 def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
-    shutil.copy(shipped_folder() / "teaching" / "shop.yml", "shop.yml")
+    shutil.copy(get_shipped_directory() / "teaching" / "shop.yml", "shop.yml")
     code, said = answer(capsys, "audit", "shop.yml", "--fix", "fixes.yml")
     five = [
         ("data-left-behind", "db"),
@@ -104,7 +104,7 @@ def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
         results.append(job.result())
         return results[-1]
 
-    monkeypatch.setattr(auditor, "result_of", result_of)
+    monkeypatch.setattr(auditor, "get_job_result", result_of)
     monkeypatch.setattr(auditor, "as_completed", iter)
     code, said = answer(capsys, *AUDIT, "--fix", "fixes.yml")
     assert (code, said["interrupted"], keys(said)) == (130, True, [("data-left-behind", "db")])
@@ -119,7 +119,7 @@ def test_a_closed_pipe_changes_neither_the_exit_code_nor_the_files():
     assert (process.returncode, Path("fixes.yml").exists()) == (1, True)
 
 
-def test_a_service_that_cannot_run_on_made_up_nodes_is_not_passed(capsys):
+def test_a_service_that_cannot_run_on_assumed_nodes_is_not_passed(capsys):
     placement = "    deploy: {placement: {constraints: [node.role == nobody]}}\n    volumes"
     Path("stack.yml").write_text(DB.replace("    volumes", placement))
     code, said = answer(capsys, "audit", "stack.yml", "-j", "1")
@@ -170,12 +170,12 @@ def test_run_and_check_write_the_formats_of_pipelines(capsys):
         assert line.startswith("::error file=x.yaml,line=2,")
         assert line.endswith("%0Adid you mean 'cluster'?")
     assert run(["plan", "stack.yml", "stack.yml", "--format", "junit"]) == 2
-    assert "is for audit, run and check" in capsys.readouterr().err
+    assert "is supported only by audit, run and check" in capsys.readouterr().err
 
 
 def test_a_service_that_is_scaled_to_zero_does_not_lose_its_pin(capsys):
     pin = "    deploy: {placement: {constraints: [node.labels.db-data-1 == true]}}\n"
-    save_generated(Path("fixes.yml"), f"services:\n  db:\n{pin}")
+    save_generated_file(Path("fixes.yml"), f"services:\n  db:\n{pin}")
     Path("stack.yml").write_text(DB.replace("    image", "    deploy: {replicas: 0}\n    image"))
     assert run([*AUDIT, "--fix", "fixes.yml"]) == 2
     assert "db-data-1" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""`simswarm hunt` as people type it."""
+"""End-to-end tests of the `simswarm hunt` command."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import pytest
 from simswarm.cli.app import run
 from simswarm.hunt.mutants import MUTANTS
 from simswarm.hunt.search import Chunk, Search, run_chunk
-from simswarm.hunt.target import Managers
+from simswarm.hunt.target import ManagersTarget
 from simswarm.runner.outcome.operations.cluster import NO_QUORUM, ManagersCatchUp
 
 
@@ -30,10 +30,10 @@ def answer(capsys, *words: str) -> tuple[int, dict]:
     return code, json.loads(capsys.readouterr().out)
 
 
-def test_a_hunt_of_the_right_code_holds(capsys):
-    code, said = answer(capsys, "--profile", "calm", "--seeds", "3..5", "-j", "1")
+def test_a_hunt_of_the_correct_code_passes(capsys):
+    code, said = answer(capsys, "--profile", "no-faults", "--seeds", "3..5", "-j", "1")
     assert code == 0
-    assert (said["verdict"], said["runs"], said["next_seed"]) == ("held", 3, 6)
+    assert (said["verdict"], said["runs"], said["next_seed"]) == ("passed", 3, 6)
 
 
 SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 1}\nuntil: 5s\nexpect: [{at_end: 'true'}]\n"
@@ -43,7 +43,9 @@ def hunt_here(capsys, monkeypatch, text: str) -> tuple[int, dict]:
     """Hunt one seed of a scenario in this process, so that patches apply."""
     monkeypatch.setattr(Search, "run", lambda search, *_: run_seeds(search, 1))
     Path("small.yaml").write_text(text)
-    return answer(capsys, "small.yaml", "--profile", "calm", "--seeds", "1", "--shrink-for", "1ms")
+    return answer(
+        capsys, "small.yaml", "--profile", "no-faults", "--seeds", "1", "--shrink-for", "1ms"
+    )
 
 
 def run_seeds(search: Search, count: int) -> None:
@@ -51,24 +53,24 @@ def run_seeds(search: Search, count: int) -> None:
     search.done.add(chunk, run_chunk(chunk))
 
 
-def test_a_search_that_judged_no_end_is_undecided(capsys, monkeypatch):
-    monkeypatch.setattr(ManagersCatchUp, "obstacle", lambda _: NO_QUORUM)
+def test_a_search_that_evaluated_no_final_state_is_undecided(capsys, monkeypatch):
+    monkeypatch.setattr(ManagersCatchUp, "find_obstacle", lambda _: NO_QUORUM)
     code, said = hunt_here(capsys, monkeypatch, SMALL + "x-services: drawn\n")
     assert (code, said["verdict"], said["not_recoverable"]) == (3, "undecided", 1)
 
 
-def test_a_file_that_ends_without_a_quorum_is_judged_by_its_expectations(capsys, monkeypatch):
+def test_a_file_that_ends_without_a_quorum_is_evaluated_by_its_expectations(capsys, monkeypatch):
     code, said = hunt_here(capsys, monkeypatch, SMALL + "events: [{at: 1s, crash: m1}]\n")
-    assert (code, said["verdict"], said["not_recoverable"]) == (0, "held", 1)
+    assert (code, said["verdict"], said["not_recoverable"]) == (0, "passed", 1)
 
 
 def test_an_exception_in_a_check_fails_the_search(capsys, monkeypatch):
-    monkeypatch.setattr(ManagersCatchUp, "missing", lambda _: 1 / 0)
+    monkeypatch.setattr(ManagersCatchUp, "find_obstacle", lambda _: 1 / 0)
     code, said = hunt_here(capsys, monkeypatch, SMALL)
     assert (code, said["invariant"]) == (1, f"simswarm can check that {ManagersCatchUp.rule}")
 
 
-def test_a_planted_bug_is_found_written_down_and_played_again(capsys, tmp_path):
+def test_a_planted_bug_is_found_saved_and_replayed(capsys, tmp_path):
     code, said = answer(capsys, "--mutant", "r07", "-j", "1", "--out", str(tmp_path))
     assert code == 1
     assert said["verdict"] == "violated"
@@ -111,7 +113,7 @@ def test_a_hunts_file_is_checked_with_its_own_rules(capsys, file, tmp_path):
     bad = tmp_path / "bad.yaml"
     bad.write_text(FILE + "expect: [{at_end: 'true'}]\n")
     assert run(["check", str(bad)]) == 2
-    assert "a hunt of managers alone has no 'expect'" in capsys.readouterr().out
+    assert "a managers-only hunt doesn't support 'expect'" in capsys.readouterr().out
 
 
 def test_a_hunts_bundle_replays_and_is_compared(capsys, file):
@@ -193,24 +195,24 @@ def test_flags_and_commands_without_meaning_for_a_hunt_are_refused(words, file, 
 
 
 @pytest.mark.slow
-def test_what_is_found_is_told_with_what_is_necessary(capsys, tmp_path):
+def test_a_finding_is_reported_with_its_necessary_faults(capsys, tmp_path):
     assert run(["hunt", "--mutant", "R02", "-j", "1", "--out", str(tmp_path)]) == 1
     out = capsys.readouterr().out
     assert "FAIL" in out
     assert "  necessary      {at: " in out
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
-    assert "Without any one of its faults" in path.read_text()
+    assert "Every fault and event is necessary" in path.read_text()
     assert run(["check", str(path)]) == 0
 
 
-def test_a_hunt_that_was_stopped_goes_on_with_the_same_command(capsys, tmp_path):
-    words = ["--profile", "calm", "--seeds", "1..40", "-j", "1", "--out", str(tmp_path)]
+def test_a_hunt_that_was_stopped_continues_with_the_same_command(capsys, tmp_path):
+    words = ["--profile", "no-faults", "--seeds", "1..40", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Search, "run", stopped_after(10))
         code, said = answer(capsys, *words)
     assert (code, said["verdict"], said["runs"], said["next_seed"]) == (130, "interrupted", 10, 11)
     code, said = answer(capsys, *words)
-    assert (code, said["verdict"], said["runs"]) == (0, "held", 40)
+    assert (code, said["verdict"], said["runs"]) == (0, "passed", 40)
 
 
 def stopped_after(seeds: int):
@@ -222,12 +224,12 @@ def stopped_after(seeds: int):
 
 
 @pytest.mark.slow
-def test_nothing_found_is_lost_when_making_it_small_is_stopped(capsys, tmp_path):
+def test_no_finding_is_lost_when_shrinking_is_interrupted(capsys, tmp_path):
     words = ["--mutant", "R02", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Managers, "shrink", stopped)
+        patch.setattr(ManagersTarget, "shrink", stopped)
         assert run(["hunt", *words]) == 130
-    assert "go on with the same command" in capsys.readouterr().out
+    assert "repeat the same command to resume" in capsys.readouterr().out
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
     assert run(["run", str(path), "--out", str(tmp_path), "-q"]) == 1
     capsys.readouterr()
@@ -239,15 +241,15 @@ def stopped(self, seed, on_text=None):
     raise KeyboardInterrupt
 
 
-def test_a_seed_that_fails_elsewhere_alone_is_not_deterministic(capsys, tmp_path):
+def test_a_seed_that_fails_only_in_another_process_is_nondeterministic(capsys, tmp_path):
     def elsewhere(self, workers, count, on_totals=None):
         self.done.totals.failed.append((3, "made up", "on a worker"))
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Search, "run", elsewhere)
-        code, said = answer(capsys, "--profile", "calm", "-j", "1", "--out", str(tmp_path))
+        code, said = answer(capsys, "--profile", "no-faults", "-j", "1", "--out", str(tmp_path))
     assert code == said["exit_code"] == 5
-    assert "seed 3 failed on a worker, and holds here" in said["error"]
+    assert "seed 3 failed in a worker process, but passed when rerun" in said["error"]
 
 
 @pytest.mark.slow
@@ -298,7 +300,7 @@ def test_all_mutants_are_listed(capsys):
         ["--executor", "dask"],
     ],
 )
-def test_what_cannot_be_hunted_is_refused(words, capsys):
+def test_an_unsupported_hunt_is_refused(words, capsys):
     assert run(["hunt", *words]) == 2
     assert "error" in capsys.readouterr().err
 
@@ -307,10 +309,10 @@ def test_what_cannot_be_hunted_is_refused(words, capsys):
 @pytest.mark.parametrize("file", [[], ["control-plane"]])
 def test_only_bugs_of_consensus_can_be_planted(file, capsys):
     assert run(["hunt", *file, "--mutant", "O17"]) == 2
-    assert "a planted bug of consensus, found 'O17'" in capsys.readouterr().err
+    assert "a planted consensus bug, found 'O17'" in capsys.readouterr().err
 
 
-def test_a_wrong_word_is_answered_with_the_nearest(capsys):
+def test_a_misspelt_value_gets_the_nearest_match_as_a_hint(capsys):
     assert run(["hunt", "--profile", "swrm"]) == 2
     assert "did you mean 'swarm'" in capsys.readouterr().err
     assert run(["hunt", "--mutant", "R077"]) == 2

@@ -1,4 +1,4 @@
-"""`simswarm shrink` and `simswarm hunt FILE` as people type them."""
+"""End-to-end tests of `simswarm shrink` and `simswarm hunt FILE`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.hunt.shrinker import Shrinker
-from simswarm.hunt.target import Managers
+from simswarm.hunt.target import ManagersTarget
 from simswarm.runner import executor
 from tools.benchmarks.detection import probe
 
@@ -53,7 +53,7 @@ def test_a_failed_run_becomes_the_smallest_scenario_that_fails_alike(capsys):
 
 
 @pytest.mark.slow
-def test_what_was_made_small_fails_alike_100_times_out_of_100_and_elsewhere(capsys, folder):
+def test_a_shrunk_scenario_fails_the_same_way_100_times_and_in_another_process(capsys, folder):
     assert run(["run", "late.yaml", "-q"]) == 1
     assert run(["shrink", "last", "--out", "small.yaml"]) == 0
     text = (folder / "small.yaml").read_text()
@@ -79,16 +79,16 @@ def test_the_scenario_itself_goes_to_stdout(capsys, folder):
     assert run(["check", "small.yaml"]) == 0
 
 
-def test_a_run_that_passed_has_nothing_to_make_smaller(capsys):
+def test_a_run_that_passed_has_nothing_to_shrink(capsys):
     assert run(["run", "late.yaml", "--set", "events.off.at=100s", "-q"]) == 0
     assert run(["shrink", "last"]) == 2
     assert "it passed" in capsys.readouterr().err
     assert run(["shrink", "nowhere.swrun"]) == 2
 
 
-def test_a_hunts_bundle_is_made_smaller_too(capsys, folder):
-    target = Managers("swarm", "R07")
-    found = target.counterexample(probe(target).seed)
+def test_a_hunts_bundle_is_shrunk_too(capsys, folder):
+    target = ManagersTarget("swarm", "R07")
+    found = target.reproduce_failure(probe(target).seed)
     (folder / "found.yaml").write_text(found.text)
     assert run(["run", "found.yaml", "-q"]) == 1
     capsys.readouterr()
@@ -99,7 +99,7 @@ def test_a_hunts_bundle_is_made_smaller_too(capsys, folder):
     assert run(["run", said["file"], "-q"]) == 1
 
 
-def test_a_hunts_bundle_that_held_has_nothing_to_make_smaller(capsys, folder):
+def test_the_bundle_of_a_passed_hunt_has_nothing_to_shrink(capsys, folder):
     (folder / "held.yaml").write_text(
         "simswarm: 1\ncluster: {workers: 0, network: perfect}\nx-hunt: {}\n"
     )
@@ -109,7 +109,7 @@ def test_a_hunts_bundle_that_held_has_nothing_to_make_smaller(capsys, folder):
 
 
 @pytest.mark.slow
-def test_a_whole_swarm_is_hunted_by_its_file(capsys):
+def test_a_full_swarm_is_hunted_from_its_scenario_file(capsys):
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
     words += ["--shrink-for", "1h"]
     code = run([*words, "--seeds", "60", "--profile", "process", "-q"])
@@ -120,7 +120,9 @@ def test_a_whole_swarm_is_hunted_by_its_file(capsys):
     again = json.loads(capsys.readouterr().out)
     assert again["digest"] == said["digest"]
     assert said["invariant"] in [
-        one["name"] for one in again["expectations"] if one["verdict"] == "fail"
+        expectation["name"]
+        for expectation in again["expectations"]
+        if expectation["verdict"] == "fail"
     ]
 
 
@@ -146,15 +148,15 @@ def test_a_hunt_warns_of_a_command_that_fails_without_faults(capsys, folder):
         "- {at: 1s, docker: service rm wbe}\n"
         "- {at: 2s, docker: service rm old, may_fail: true}\n"
     )
-    run(["hunt", "typo.yaml", "--seeds", "1", "--profile", "calm", "-j", "1", "-q"])
+    run(["hunt", "typo.yaml", "--seeds", "1", "--profile", "no-faults", "-j", "1", "-q"])
     warnings = capsys.readouterr().err
     assert "event 1 (docker) fails even without random faults" in warnings
     assert "event 2" not in warnings
 
 
-def test_a_file_that_fails_by_itself_is_none_to_hunt_in(capsys):
+def test_a_file_that_fails_without_faults_cannot_be_hunted(capsys):
     assert run(["hunt", "late.yaml"]) == 2
-    assert "fails without any fault drawn (it grows" in capsys.readouterr().err
+    assert "fails even without injected faults (it grows" in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -164,15 +166,24 @@ def test_a_bug_that_needs_no_fault_is_a_finding_of_the_hunt(capsys, monkeypatch)
     workers = executor.Workers(ThreadPoolExecutor(1), 1)
     monkeypatch.setattr(executor, "open_workers", lambda *_, **__: workers)
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
-    words += ["--set", "x-mutant=O73", "--seeds", "1", "--profile", "calm", "--shrink-for", "0s"]
+    words += [
+        "--set",
+        "x-mutant=O73",
+        "--seeds",
+        "1",
+        "--profile",
+        "no-faults",
+        "--shrink-for",
+        "0s",
+    ]
     assert run(words) == 1
     assert json.loads(capsys.readouterr().out)["verdict"] == "violated"
 
 
 @pytest.mark.slow
-def test_a_whole_swarm_without_faults_holds(capsys):
+def test_a_full_swarm_without_faults_passes(capsys):
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
-    assert run([*words, "--seeds", "3", "--profile", "calm", "-q"]) == 0
+    assert run([*words, "--seeds", "3", "--profile", "no-faults", "-q"]) == 0
     assert json.loads(capsys.readouterr().out)["runs"] == 3
 
 
@@ -185,5 +196,5 @@ def test_the_smallest_so_far_is_kept_when_shrinking_is_stopped(capsys, folder, m
 
     monkeypatch.setattr(Shrinker, "shrink", stopped)
     assert run(["shrink", "last", "--out", "small.yaml"]) == 130
-    assert "small.yaml is the smallest so far" in capsys.readouterr().err
+    assert "small.yaml is the smallest failing scenario found so far" in capsys.readouterr().err
     assert run(["run", "small.yaml", "-q"]) == 1

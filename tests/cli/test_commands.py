@@ -50,7 +50,7 @@ def test_an_unknown_command_gets_the_right_hint(line, hint, capsys):
         ("validate a.yaml --bundle last --allow-privileges", "leave out --allow-privileges"),
         ("validate a.yaml --columns simulated --bundle last", "leave out --bundle"),
         ("validate a.yaml --columns simulated --calibrate b.yaml", "leave out --calibrate"),
-        ("validate leader-crash --calibrate last", "name saved runs with --bundle"),
+        ("validate leader-crash --calibrate last", "pass saved runs with --bundle"),
         ("validate leader-crash --calibrate b.yaml --out b.yaml", "choose different paths"),
     ],
 )

@@ -1,4 +1,4 @@
-"""A cloned project may ship a journal, whose verdicts no run on this machine has reached."""
+"""A journal that comes with a cloned project is not trusted: its runs didn't happen here."""
 
 import shutil
 from pathlib import Path

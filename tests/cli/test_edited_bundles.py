@@ -1,4 +1,4 @@
-"""Commands compare a bundle's evidence instead of believing its claims."""
+"""Commands verify a bundle's contents instead of trusting its recorded verdict."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_a_replay_exposes_a_forgery(original, capsys, monkeypatch, part, change,
     assert words in capsys.readouterr().out
 
 
-def test_another_layout_is_no_edit(original, capsys):
+def test_reformatting_does_not_count_as_an_edit(original, capsys):
     edited = edit_bundle(
         original, "result.json", lambda data: json.dumps(json.loads(data), sort_keys=True).encode()
     )

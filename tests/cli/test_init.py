@@ -1,4 +1,4 @@
-"""`simswarm init STACK` writes a scenario that says what would otherwise be guessed."""
+"""`simswarm init STACK` writes a scenario that makes all assumptions explicit."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.scenario.inference import infer
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import check, load_scenario
 
 SHOP = Path(__file__).resolve().parents[1] / "data" / "shop-behind-traefik.yml"
@@ -36,7 +36,7 @@ def test_nothing_is_left_to_infer_or_to_warn_of():
     assert run(["init", "shop.yml"]) == 0
     scenario = load_scenario(SCENARIO)
     assert check(SCENARIO) == []
-    assert (infer(scenario).guesses, scenario.assumed) == ((), ())
+    assert (infer_applications(scenario).assumptions, scenario.assumed) == ((), ())
     assert [(flow.to.name, flow.through) for flow in scenario.traffic] == [("web", "proxy")]
     assert [call.to for call in scenario.applications["web"].calls] == ["db"]
     assert "# DB_HOST=db" in SCENARIO.read_text()
@@ -63,7 +63,7 @@ def test_the_scenario_shows_that_the_shop_loses_its_data():
     shutil.copy(SHOP, "shop.yml")
     assert run(["init", "shop.yml"]) == 0
     results = simswarm.run(SCENARIO).result["expectations"]
-    verdicts = {one["name"]: one["verdict"] for one in results}
+    verdicts = {result["name"]: result["verdict"] for result in results}
     assert verdicts["db keeps its data"] == "fail"
     assert verdicts["proxy keeps its data"] == "pass"
 
@@ -90,7 +90,7 @@ services:
     assert check(SCENARIO) == []
 
 
-def test_the_stack_in_the_folder_is_used_and_no_file_is_overwritten(capsys):
+def test_the_stack_in_the_directory_is_used_and_no_file_is_overwritten(capsys):
     shutil.copy(SHOP, "stack.yml")
     assert run(["init"]) == 0
     text = SCENARIO.read_text()

@@ -97,6 +97,19 @@ def test_a_module_names_the_extra_it_misses(code, tmp_path):
     assert "needs the extra [test], but hypothesis is not" in done.stderr.splitlines()[-1]
 
 
+@pytest.mark.parametrize("missing", [tuple(EXTRAS), ("starlette", "uvicorn", "greenlet")])
+def test_help_and_star_imports_omit_names_whose_extra_is_missing(missing, tmp_path):
+    code = (
+        "import simswarm.lab, simswarm.testing\n"
+        "from simswarm.testing import *\n"
+        "help(simswarm.lab); help(simswarm.testing); simswarm.testing.DockerSwarm"
+    )
+    done = python(code, missing, tmp_path)
+    assert "class RecordedCluster" in done.stdout
+    assert "Help on package simswarm.lab" in done.stdout
+    assert "simswarm.testing.DockerSwarm needs the extra" in done.stderr.splitlines()[-1]
+
+
 LAB = """\
 from simswarm import lab
 
@@ -111,7 +124,7 @@ class Alone:
         match given:
             case lab.Request(id, command):
                 output = self.registers.apply(command)
-                return [lab.Save((command,)), lab.Answer(id, output, durable=True)]
+                return [lab.Save((command,)), lab.Response(id, output, durable=True)]
         return []
 
 

@@ -16,7 +16,7 @@ import typer
 
 import simswarm
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.saving import save_generated, save_scenarios
+from simswarm.analysis.audit.saving import save_generated_file, save_scenarios
 from simswarm.cli.app import COMMANDS, run
 from simswarm.files import userfiles
 from simswarm.lab import hashseed
@@ -167,7 +167,7 @@ def test_an_input_is_recognized_under_any_name(name):
     os.symlink(".", "here")
     with userfiles.protecting_inputs():
         userfiles.read_file(Path("symbolic"), 100)
-        for write in (userfiles.check_writable, userfiles.appending, userfiles.remove_file):
+        for write in (userfiles.check_writable, userfiles.open_for_append, userfiles.remove_file):
             with pytest.raises(OSError, match="the input file"):
                 write(Path(name))
 
@@ -205,12 +205,12 @@ def test_two_outputs_cannot_share_a_path(line, capsys):
 @pytest.mark.parametrize("edit", ["# mine\n{}", "{}  db: null\n", "services: null\n", ""])
 def test_only_an_unedited_override_is_replaced(edit):
     path = Path("fixes.yml")
-    save_generated(path, "services:\n")
+    save_generated_file(path, "services:\n")
     path.write_bytes(path.read_bytes().replace(b"\n", b"\r\n"))
-    save_generated(path, "services:\n  web: null\n")
+    save_generated_file(path, "services:\n  web: null\n")
     path.write_text(edit.format(path.read_text()))
     with pytest.raises(FailedPrecondition, match="it was edited"):
-        save_generated(path, "services:\n")
+        save_generated_file(path, "services:\n")
 
 
 def test_audit_deletes_and_replaces_only_its_own_scenarios():
@@ -311,7 +311,7 @@ def test_a_journal_that_could_not_be_started_does_not_block_the_next_attempt(mon
 @pytest.mark.slow
 def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys, monkeypatch):
     # Pinning a hash seed would start an interpreter for each finding.
-    monkeypatch.setattr(hashseed, "play_elsewhere", lambda play, *_: play())
+    monkeypatch.setattr(hashseed, "run_in_subprocess", lambda play, *_: play())
     tests = []
     for script in ("main.py", "ada/main.py", "main.py"):
         Path(script).write_text("raise RuntimeError('broken')\n")

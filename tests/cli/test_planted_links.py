@@ -1,8 +1,9 @@
-"""A cloned project may have links wherever simswarm writes. Nothing is written through them."""
+"""simswarm never writes through symbolic links that a cloned project may contain."""
 
 from __future__ import annotations
 
 import os
+import re
 import stat
 import subprocess
 import sys
@@ -60,10 +61,10 @@ def test_bundles_traces_and_pages_replace_a_link(victim, link):
         (".simswarm/hunts", HUNT[:-2]),
     ],
 )
-def test_a_link_in_place_of_simswarms_own_folder_is_refused(victim, capsys, place, words):
+def test_a_link_in_place_of_simswarms_own_directory_is_refused(victim, capsys, place, words):
     plant(place, victim.parent)
     assert run(words) == 2
-    assert f"{place}: a link" in capsys.readouterr().err
+    assert f"{place}: refusing to write through a symbolic link" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("link", [os.symlink, os.link, lambda _, place: os.mkfifo(place)])
@@ -71,7 +72,7 @@ def test_a_link_in_place_of_simswarms_own_folder_is_refused(victim, capsys, plac
 def test_a_journal_that_is_a_link_or_a_pipe_is_refused(victim, capsys, name, link):
     plant(f"out/{name}", victim, link)
     assert run(SWEEP) == 2
-    assert f"out/{name}: a " in capsys.readouterr().err
+    assert re.search(rf"out/{name}: .*(symbolic|hard) link", capsys.readouterr().err)
 
 
 @pytest.mark.slow
@@ -87,11 +88,11 @@ def test_the_failures_of_a_sweep_dont_follow_a_link(victim, capsys):
     Path("tiny.yaml").write_text(SCENARIO + "expect: [{at_end: 'false'}]\n")
     plant("out/failures", victim.parent)
     assert run(SWEEP) == 2
-    assert "out/failures: a link" in capsys.readouterr().err
+    assert "out/failures: refusing to write through a symbolic link" in capsys.readouterr().err
 
 
 @pytest.mark.slow
-def test_a_column_of_a_sweep_doesnt_choose_the_folder_of_its_plot(victim):
+def test_a_column_of_a_sweep_doesnt_choose_the_directory_of_its_plot(victim):
     name = "../../documents/x"
     Path("out").mkdir()
     Path("out/runs.csv").write_text(f"cell,seed,verdict,{name},{name}.waited\n0,1,pass,1.0,\n")
@@ -113,7 +114,7 @@ def test_init_creates_nothing_through_a_dangling_link(victim):
     assert run(("init", "--force")) == 0
 
 
-def test_a_link_to_a_folder_that_the_user_names_is_followed(victim):
+def test_a_link_to_a_directory_that_the_user_names_is_followed(victim):
     Path("real").mkdir()
     plant("out", Path("real"))
     assert run(("run", "tiny.yaml", "--out", "out")) == 0
@@ -151,12 +152,12 @@ def test_modes_follow_the_umask_and_never_widen(tmp_path):
 
 def test_a_failed_write_leaves_the_old_file_and_nothing_else(tmp_path):
     userfiles.write_file(tmp_path / "file", "old")
-    with pytest.raises(KeyError), userfiles.replacing(tmp_path / "file"):
+    with pytest.raises(KeyError), userfiles.replace_atomically(tmp_path / "file"):
         raise KeyError
     assert [(path.name, path.read_text()) for path in tmp_path.iterdir()] == [("file", "old")]
 
 
 @pytest.mark.parametrize("name", ["..", "../x", "/tmp", "a/b", "", "."])
-def test_the_name_of_a_subfolder_cant_lead_elsewhere(tmp_path, name):
-    with pytest.raises(OSError, match="can't be the name of a folder"):
+def test_the_name_of_a_subdirectory_cant_lead_elsewhere(tmp_path, name):
+    with pytest.raises(OSError, match="is not a valid directory name"):
         userfiles.make_subfolder(tmp_path, name)

@@ -1,4 +1,4 @@
-"""A run that misses its file's `x-digest` doesn't pass, unless options have changed it."""
+"""A run whose digest differs from `x-digest` doesn't pass, unless options changed the run."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.loading.write import lock, written
+from simswarm.scenario.loading.write import format_locked_scenario, format_scenario
 
 SCENARIO = "simswarm: 1\nname: tiny\ncluster: {managers: 1, workers: 1}\nuntil: 2s\n"
 WRONG = SCENARIO + "x-digest: sha256:0123\n"
@@ -28,7 +28,7 @@ def file(tmp_path, monkeypatch) -> Path:
 def test_the_right_digest_passes(file, capsys):
     file.write_text(f"{SCENARIO}x-digest: {simswarm.run(SCENARIO).digest}\n")
     assert (run(["run", "t.yaml"]), run(["replay", "last"])) == (0, 0)
-    assert capsys.readouterr().out.count("has reached its x-digest") == 2
+    assert capsys.readouterr().out.count("matches its x-digest") == 2
 
 
 @pytest.mark.parametrize("options", ["", "--seed 1", "--until 2s", "--fork-at 1s"])
@@ -55,13 +55,13 @@ def test_view_says_that_it_shows_another_run(file, capsys):
     assert "not the recorded run" in capsys.readouterr().err
 
 
-def test_another_engine_number_is_named(file, capsys):
-    file.write_text(WRONG + "x-engine: 0\n")
+def test_another_model_version_is_reported(file, capsys):
+    file.write_text(WRONG + "x-model-version: 0\n")
     assert run(["run", "t.yaml"]) == 5
-    assert "recorded by engine 0" in capsys.readouterr().out
+    assert "recorded by model version 0" in capsys.readouterr().out
 
 
-def test_python_gets_no_pass():
+def test_a_wrong_digest_does_not_pass_in_the_python_api():
     done = simswarm.run(load_scenario(WRONG))
     assert (done.verdict, done.result["recorded_digest"]["outcome"]) == ("undecided", "different")
     assert simswarm.run(WRONG, set={"cluster.workers": 2}).verdict == "pass"
@@ -69,7 +69,7 @@ def test_python_gets_no_pass():
 
 def test_scenarios_that_are_derived_from_it_dont_inherit_the_digest():
     scenario = load_scenario(WRONG)
-    assert "x-digest" not in lock(scenario) + written(scenario)
+    assert "x-digest" not in format_locked_scenario(scenario) + format_scenario(scenario)
 
 
 def test_a_hunt_cant_have_a_digest_that_nobody_compares():

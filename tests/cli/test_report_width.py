@@ -9,7 +9,7 @@ import termios
 import pytest
 
 from simswarm.cli.app import run
-from simswarm.cli.state import report_width, state
+from simswarm.cli.state import get_report_width, state
 from simswarm.report.wrapping import wrap_line
 
 
@@ -27,11 +27,11 @@ def test_the_width_is_that_of_the_terminal_and_unlimited_in_a_pipe(monkeypatch):
     with open(controller), open(device, "w") as terminal:
         termios.tcsetwinsize(terminal, (24, 72))
         monkeypatch.setattr(sys, "stdout", terminal)
-        assert report_width() == 72
+        assert get_report_width() == 72
     reader, writer = os.pipe()
     with open(reader), open(writer, "w") as pipe:
         monkeypatch.setattr(sys, "stdout", pipe)
-        assert report_width() is None
+        assert get_report_width() is None
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ def test_grid_values_may_contain_commas():
         ("cluster.managers", "expected PATH=A,B,C"),
         ("cluster.managers=3,", "a value is empty"),
         ("cluster.managers=3,3", "given twice"),
-        ("cluster.managers=[3", "not YAML"),
+        ("cluster.managers=[3", "not valid YAML"),
         ("cluster.managers=3,many", "many"),
         ("cluster.manager=3,5", "did you mean 'managers'"),
         ("cluster.managers=3 --grid cluster.managers=5", "set twice"),

@@ -1,4 +1,4 @@
-"""Control characters of files from elsewhere never reach the terminal."""
+"""Control characters from untrusted files never reach the terminal."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ import pytest
 import simswarm
 from simswarm.check.history.__main__ import main as check_history
 from simswarm.cli.app import run
-from simswarm.cli.show import run_command
-from simswarm.cli.state import put, put_text, say, state, warn
+from simswarm.cli.show import format_run_command
+from simswarm.cli.state import print_status, print_text, put, state, warn
 from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.results.bundle import Bundle
 
@@ -59,7 +59,9 @@ def test_texts_of_a_scenario_are_escaped(printed, tmp_path, format):
     assert "owned" in out
     if format == "json":
         records = json.loads(out)["records"]
-        assert any(EVIL in one.values() for one in records), "escaped JSON means the same text"
+        assert any(EVIL in record.values() for record in records), (
+            "escaped JSON means the same text"
+        )
 
 
 def test_texts_of_errors_are_escaped(printed, tmp_path):
@@ -105,7 +107,7 @@ def assert_inert(output: str) -> None:
     assert not [line for line in output.splitlines() if re.match(r"\s*(::stop|forged)", line)]
 
 
-@pytest.mark.parametrize("write", [put, put_text, say, warn])
+@pytest.mark.parametrize("write", [put, print_text, print_status, warn])
 def test_a_value_cannot_begin_a_line_or_be_a_workflow_command(capsys, write):
     state.reset()
     write(INJECTED, "  ::stop-commands::x")
@@ -115,7 +117,7 @@ def test_a_value_cannot_begin_a_line_or_be_a_workflow_command(capsys, write):
 def test_wrapping_makes_no_workflow_command(capsys, monkeypatch):
     state.reset()
     monkeypatch.setenv("COLUMNS", "40")
-    put_text("a" * 39 + " ::stop-commands::x")
+    print_text("a" * 39 + " ::stop-commands::x")
     assert_inert(capsys.readouterr().out)
 
 
@@ -139,13 +141,13 @@ def test_a_bundle_cannot_suggest_a_command(printed, tmp_path):
                 target.writestr(name, meta if name == "meta.json" else source.read(name))
         return forged
 
-    for field in ("simswarm", "engine", "format", "load", "live"):
+    for field in ("simswarm", "model_version", "format", "load", "live"):
         code, out, err = printed("replay", forge(**{field: "0.1.0; touch owned"}))
         assert code == 2
         assert field in err
         assert "owned" not in out + err
-    assert "install" not in printed("replay", forge(engine=1))[2]
-    honest = run_command("it's; here.yaml", "--set", "title=a\n'b")
+    assert "install" not in printed("replay", forge(model_version=1))[2]
+    honest = format_run_command("it's; here.yaml", "--set", "title=a\n'b")
     assert Bundle(forge(command=honest)).command == honest
     for command in ("touch owned", "simswarm run a; touch owned", "simswarm run $(touch owned)"):
         assert Bundle(forge(command=command)).command == "simswarm replay forged.swrun"

@@ -1,4 +1,4 @@
-"""Totals, counts and labels that people read."""
+"""The wording of totals, counts and labels in human-readable output."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ import pytest
 
 import simswarm
 from simswarm.cli import show
-from simswarm.report.timeline import event_marks
+from simswarm.cli.app import run
+from simswarm.cli.assumptions import format_assumptions
+from simswarm.report.timeline import build_event_labels
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.loading.load import check
 
 SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 2s\n"
@@ -20,7 +23,7 @@ OPEN = "{always: time > 1, during: 5s..9s}"
     ("expectations", "totals"),
     [
         ([], "PASS  no expectations were given; "),
-        ([HOLDS], "PASS  1 of 1 expectation and "),
+        ([HOLDS], "PASS  1 of 1 expectation passed; "),
         ([HOLDS, FAILS], "FAIL  1 of 2 expectations failed; "),
         ([FAILS, OPEN], "FAIL  1 of 2 expectations failed, 1 undecided; "),
         ([HOLDS, OPEN], "UNDECIDED  1 of 2 expectations undecided; "),
@@ -28,20 +31,95 @@ OPEN = "{always: time > 1, during: 5s..9s}"
 )
 def test_the_totals_say_what_decided_the_verdict(expectations, totals, monkeypatch):
     lines = []
-    monkeypatch.setattr(show, "put_text", lambda text, style="": lines.append(text))
-    show.verdicts(simswarm.run(f"{SMALL}expect: [{', '.join(expectations)}]"))
+    monkeypatch.setattr(show, "print_text", lambda text, style="": lines.append(text))
+    show.print_verdicts(simswarm.run(f"{SMALL}expect: [{', '.join(expectations)}]"))
     assert lines[-1].startswith(f"  {totals}")
 
 
-def test_too_few_places_for_the_replicas_get_a_hint():
+MANY_ASSUMPTIONS = [
+    *(Assumption(f'images["{name}"].{key}', "2s") for name in "abc" for key in ("pull", "start")),
+    Assumption("applications.web.calls", "[db]", "DB_HOST=db"),
+    Assumption("cluster.workers", "7"),
+    Assumption("cluster.node.memory", "8g"),
+]
+
+
+def test_many_assumptions_are_summarized_by_subject():
+    assert format_assumptions(MANY_ASSUMPTIONS, verbose=False) == [
+        "assumed: 7 workers, 8g of memory per node, start-up times of 3 images, calls of web; "
+        "-v shows the details"
+    ]
+
+
+def test_a_long_summary_is_truncated_but_keeps_the_cluster_size():
+    others = [Assumption(f"applications.app{n}.setting{n}", "1") for n in range(30)]
+    (line,) = format_assumptions([*others, Assumption("cluster.workers", "1")], verbose=False)
+    assert line.startswith("assumed: 1 worker, ")
+    assert line.endswith(" more; -v shows the details")
+    assert len(line) <= 3 * 80
+
+
+def test_diff_and_plot_report_what_a_run_does_not_have(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    for name, extra in (("a", f"expect: [{OPEN}]"), ("b", "")):
+        (tmp_path / f"{name}.yaml").write_text(SMALL + extra)
+        run(["run", f"{name}.yaml", "-q"])
+    capsys.readouterr()
+    assert run(["diff", "--last"]) == 0
+    output = capsys.readouterr().out
+    assert "absent" in output
+    assert "None" not in output
+    assert run(["plot", "last", "--kind", "requests"]) == 2
+    assert "this run has no requests; add `traffic`" in capsys.readouterr().err
+
+
+def test_a_misspelled_demo_gets_a_suggestion_first(capsys):
+    assert run(["demo", "partiton"]) == 2
+    assert "did you mean 'partition'? (unknown demo" in capsys.readouterr().err
+
+
+def test_an_invalid_duration_is_quoted():
+    with pytest.raises(simswarm.ScenarioError, match=r"such as 500ms, 30s.*found '30 secs'"):
+        simswarm.run(SMALL + "expect: [{converged: {within: 30 secs}}]")
+
+
+def test_the_package_example_uses_a_built_in_scenario():
+    assert 'simswarm.run("leader-crash"' in simswarm.__doc__
+
+
+def test_two_short_assumptions_are_printed_in_full():
+    lines = format_assumptions(MANY_ASSUMPTIONS[-2:], verbose=False)
+    assert lines == ["assumed cluster.workers=7", "assumed cluster.node.memory=8g"]
+
+
+@pytest.mark.parametrize(
+    ("flags", "assumption"),
+    [([], "assumed: start-up times of x:1"), (["-v"], 'assumed images["x:1"].pull=2s')],
+)
+def test_a_report_ends_with_the_assumptions_and_the_verdict(
+    flags, assumption, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    text = "stack: {services: {web: {image: 'x:1'}}}\nexpect: [converged: {within: 20s}]"
+    (tmp_path / "web.yaml").write_text(SMALL.replace("2s", "30s") + text)
+    assert run(["run", "web.yaml", *flags]) == 0
+    *assumptions, verdict = capsys.readouterr().out.rpartition("\n\n")[2].splitlines()
+    assert assumptions[0].startswith(f"  {assumption}")
+    assert all(line.startswith("  assumed") for line in assumptions)
+    assert verdict.startswith("  PASS  1 of 1 expectation passed; ")
+
+
+def test_too_few_eligible_nodes_for_the_replicas_get_a_hint():
     deploy = "{replicas: 3, placement: {max_replicas_per_node: 1}}"
     text = f"{SMALL}stack: {{services: {{web: {{image: 'x:1', deploy: {deploy}}}}}}}"
     (problem,) = (one for one in check(text) if one.code == "W206")
     assert problem.message == "1 node may run 1 task of 'web', fewer than its 3 replicas"
-    assert problem.hint == "raise max_replicas_per_node to 3, or let 3 nodes run it"
+    assert problem.hint == "raise max_replicas_per_node to 3, or let 3 nodes run the service"
 
 
 def test_plots_name_an_event_by_its_id():
     event = "{id: release, at: 1s, deploy: {services: {web: {image: 'x:1'}}}}"
-    records = [json.loads(one.line()) for one in simswarm.run(f"{SMALL}events: [{event}]").records]
-    assert event_marks(records) == [(1.0, "release: stack deploy")]
+    records = [
+        json.loads(record.line()) for record in simswarm.run(f"{SMALL}events: [{event}]").records
+    ]
+    assert build_event_labels(records) == [(1.0, "release: stack deploy")]

@@ -1,11 +1,11 @@
-"""Coverage-guided fuzzing by atheris: `python -m tests.fuzz TARGET --seconds N` (`make fuzz`).
+"""Coverage-guided fuzzing with atheris: `python -m tests.fuzz TARGET --seconds N` (`make fuzz`).
 
-Goes on after a finding, and tells each traceback once; only an input that takes too long ends the
-run. In `.fuzz/TARGET/` are the inputs that got somewhere new, from which the next run goes on, and
-as `finding-…` those that must not end so. Fix the cause, and keep the finding as an ordinary test
-of the module where it was.
+Fuzzing continues after a finding, and prints each distinct traceback once; only an input that times
+out ends the run. `.fuzz/TARGET/` holds the corpus, from which the next run continues, and the
+failing inputs as `finding-…`. Fix the cause, and keep the finding as a regression test of the
+affected module.
 
-Exit codes: 0 nothing was found; 1 findings.
+Exit codes: 0 if nothing was found, 1 if there are findings.
 """
 
 from __future__ import annotations

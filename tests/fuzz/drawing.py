@@ -1,6 +1,6 @@
-"""Values of any type, drawn from the bytes of a fuzzer (`tests/swarm/wire/values.py` for atheris).
+"""Generates values of any type from a fuzzer's bytes (`tests/swarm/wire/values.py` for atheris).
 
-Texts and numbers are often those that are known already: so that requests name what there is.
+Strings and numbers are often taken from known values, so that requests refer to existing objects.
 """
 
 from __future__ import annotations
@@ -53,7 +53,9 @@ class Drawing:
             return tuple([self.value(member) for member in arguments])
         if issubclass(kind, msgspec.Struct):
             fields = msgspec.structs.fields(kind)
-            return kind(**{one.name: self.value(one.type) for one in fields if self._is_said(one)})
+            return kind(
+                **{field.name: self.value(field.type) for field in fields if self._is_said(field)}
+            )
         return self.one_of(list(kind)) if issubclass(kind, IntEnum) else self._plain(kind)
 
     def _is_said(self, field: msgspec.structs.FieldInfo) -> bool:

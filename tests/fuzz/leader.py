@@ -1,4 +1,4 @@
-"""A leading manager without Raft: its control API, and the loops that carry out what it accepts."""
+"""A leading manager without Raft, for fuzzing its control API and control loops."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from simswarm.swarm.wire.control import CallFailed, GetInfo, Info, LocalRequest,
 from simswarm.swarm.wire.logs import SubscribeLogs
 from tools.components.bench import Bench, cluster
 
-MOST_TASKS = 50
+MAX_PLACED_TASKS = 50
 """Of one service; where more are asked for, the loops are not run: they would take for ever."""
 
 
@@ -56,7 +56,7 @@ class Leader:
             ConstraintEnforcer(lead),
         )
 
-    def answer(self, caller: CallerRef, result: Result) -> None:
+    def respond(self, caller: CallerRef, result: Result) -> None:
         """The API answers, once."""
         assert not self._has_ended
         self._has_ended = True
@@ -71,7 +71,7 @@ class Leader:
         """There is no Raft group."""
         return ()
 
-    def member_of(self, node: Node) -> None:
+    def find_raft_member(self, node: Node) -> None:
         """Nor has it members."""
 
     def ask(self, request: Request | LocalRequest) -> tuple[Result, ...]:
@@ -105,7 +105,7 @@ class Leader:
 def _is_small(service: Service) -> bool:
     match service.spec.mode:
         case Replicated(replicas):
-            return replicas <= MOST_TASKS
+            return replicas <= MAX_PLACED_TASKS
         case ReplicatedJob(at_once, total):
-            return max(at_once, total) <= MOST_TASKS
+            return max(at_once, total) <= MAX_PLACED_TASKS
     return True

@@ -32,7 +32,7 @@ WORDS = (
 )
 NUMBERS = (0, 1, 2, 3, 80, 30_000, 10**9, 2**63 - 1)
 """Numbers with a special meaning in some field of a request."""
-MOST_STEPS = 10_000
+MAX_STEPS = 10_000
 """Results of one command: the longest input has room for 2,000 names, with 4 requests for each."""
 
 
@@ -41,10 +41,10 @@ class Context(FixedContext):
 
     has_swarm = True
 
-    def read(self, *paths: str) -> bytes:
+    def read_argument_file(self, *paths: str) -> bytes:
         return b"A=1\nB"
 
-    def stack(self, paths: Sequence[str]) -> Config:
+    def load_stack(self, paths: Sequence[str]) -> Config:
         return Config("", (ServiceConfig("web", "nginx"),))
 
 
@@ -64,7 +64,7 @@ def docker(data: bytes) -> None:
 
 def _carry_out(leader: Leader, conversation: Conversation) -> None:
     step, results = conversation.start(), iter(())
-    for _ in range(MOST_STEPS):
+    for _ in range(MAX_STEPS):
         if step is not None and not isinstance(step, Done):
             results = iter(leader.ask(step))
         result = next(results, None)

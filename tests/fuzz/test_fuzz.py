@@ -1,4 +1,4 @@
-"""The harness itself: what it begins with is fine, and a planted bug is found."""
+"""Tests of the fuzzing harness: the seed corpus passes, and a planted bug is found."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ sys.exit(fuzzing.fuzz("docker", 600, Path(sys.argv[1]), at_most=1))
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["scenario", "docker"])
-def test_what_fuzzing_begins_with_is_no_finding(name):
+def test_the_seed_corpus_causes_no_finding(name):
     target, beginnings = TARGETS[name]
     inputs = list(beginnings())
     assert len(inputs) > 100

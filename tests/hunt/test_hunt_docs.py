@@ -1,4 +1,4 @@
-"""The page about hunted members names every profile, kind of fault and invariant there is."""
+"""The documentation of Raft hunts lists every profile, kind of fault and invariant."""
 
 from __future__ import annotations
 
@@ -31,5 +31,5 @@ def test_every_invariant_is_named():
 
 
 @pytest.mark.parametrize("names", [PROBES, FAULT_KINDS])
-def test_names_of_what_must_happen_are_told_apart(names):
+def test_coverage_goals_have_distinct_names(names):
     assert len(set(names)) == len(names)

@@ -6,7 +6,7 @@ import pytest
 
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.plan import BadDisk, CrashOnEvent, Plan
-from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.run import PASSED, play
 
 PLAIN = {"clients": 2, "think": 20, "fault_phase": 700, "keys": 1, "network": "slow"}
 """Its disks are slow: where a member is killed, writes are under way."""
@@ -20,7 +20,7 @@ def kill_at_every_effect(settings, node, lose, step=1):
     while True:
         crash_on_event = CrashOnEvent(0, node, "effect", lose, 60, count)
         outcome = play(Plan(**settings, faults=(crash_on_event,)))
-        assert outcome.verdict == HELD, (count, outcome.invariant, outcome.message)
+        assert outcome.verdict == PASSED, (count, outcome.invariant, outcome.message)
         if not outcome.counters.get("effect"):
             return count
         count += step
@@ -52,7 +52,7 @@ def test_every_member_of_three_is_killed_at_every_effect(node, lose):
 
 
 @pytest.mark.parametrize(("mutant", "bug"), [("D09", "StorageCorrupt"), ("D14", "durable before")])
-def test_the_loop_meets_a_planted_bug(mutant, bug):
+def test_the_kill_loop_finds_a_planted_bug(mutant, bug):
     """A torn tail stops the boot; an acknowledgement doesn't wait for the disk."""
     with planted(mutant), pytest.raises(AssertionError, match=bug):
         kill_at_every_effect(PLAIN, "m1", "unsynced")
@@ -64,4 +64,4 @@ def test_a_disk_fails_at_every_moment_of_a_short_run(fault):
     for at in range(0, 700, 20):
         faults = (BadDisk(at, 30, "m1", 0, fault), BadDisk(at + 10, 30, "m3", 0, fault))
         outcome = play(Plan(**WITH_SNAPSHOTS, faults=faults))
-        assert outcome.verdict == HELD, (at, outcome.invariant, outcome.message)
+        assert outcome.verdict == PASSED, (at, outcome.invariant, outcome.message)

@@ -1,4 +1,4 @@
-"""The hunt sees a broken rule of elections in the step that breaks it."""
+"""The hunt detects a violated election rule in the step that violates it."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.plan import ANY, Campaign, Crash, Isolate, Link, Plan, Transfer
-from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.run import PASSED, play
 from simswarm.swarm.raft import RequestVote
 from simswarm.swarm.raft.messages import LeaderHeartbeat
 from simswarm.swarm.wire import codec
@@ -53,14 +53,14 @@ LEFT_BEHIND = Plan(
         ("E32", SPLIT, "election timeouts start elections"),
     ],
 )
-def test_a_rule_is_broken(id, plan, invariant):
-    assert play(plan).verdict == HELD
+def test_a_broken_election_rule_is_detected(id, plan, invariant):
+    assert play(plan).verdict == PASSED
     with planted(id):
         outcome = play(plan)
     assert outcome.invariant == invariant, outcome
 
 
 @pytest.mark.parametrize("term", [0, 1, 127, 128, 255, 256, 70_000, 1 << 40])
-def test_the_term_of_a_message(term):
-    assert codec.term_of(codec.encode(LeaderHeartbeat(term, 1, 2, 300))) == term
-    assert codec.term_of(codec.encode(RequestVote(term, 1, 2, 300, 4))) == term
+def test_a_wrong_term_in_a_message_is_detected(term):
+    assert codec.decode_term(codec.encode(LeaderHeartbeat(term, 1, 2, 300))) == term
+    assert codec.decode_term(codec.encode(RequestVote(term, 1, 2, 300, 4))) == term

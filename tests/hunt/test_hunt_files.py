@@ -1,4 +1,4 @@
-"""A hunt as a scenario file: what is written reads back as the same plan, and plays the same."""
+"""A hunt that is saved as a scenario file reads back as the same plan, and gives the same run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from simswarm import lab
 from simswarm.files.problems import ScenarioErrors
 from simswarm.hunt import determinism
 from simswarm.hunt.planfile import Finding, check, read, write
-from simswarm.hunt.raft.draw import PROFILES, plan_of
+from simswarm.hunt.raft.draw import PROFILES, generate_plan
 from simswarm.hunt.raft.plan import (
     FAULTS,
     BadClock,
@@ -56,7 +56,7 @@ def canonical(fault):
 @pytest.mark.slow
 @settings(max_examples=80)
 @given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans), st.text(max_size=20))
-def test_what_is_written_reads_back_as_the_same_plan(plan, title):
+def test_a_written_plan_reads_back_unchanged(plan, title):
     finding = Finding(plan, "log matching", "R06", "a-name", title.strip() and f"on {title}")
     faults = tuple(map(canonical, plan.faults))
     assert read(write(finding)) == replace(finding, plan=replace(plan, faults=faults))
@@ -64,9 +64,9 @@ def test_what_is_written_reads_back_as_the_same_plan(plan, title):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", sorted(PROFILES))
-def test_a_file_plays_like_the_plan_it_was_written_from(profile):
+def test_a_file_runs_like_the_plan_it_was_written_from(profile):
     for seed in (1, 2, 3):
-        plan = plan_of(seed, profile)
+        plan = generate_plan(seed, profile)
         run = simswarm.run(write(Finding(plan)))
         played = play(plan)
         assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
@@ -75,13 +75,13 @@ def test_a_file_plays_like_the_plan_it_was_written_from(profile):
 @pytest.mark.slow
 def test_a_file_is_a_scenario_of_the_public_format():
     for seed in range(40):
-        text = write(Finding(plan_of(seed, "swarm")))
+        text = write(Finding(generate_plan(seed, "swarm")))
         assert simswarm.load_scenario(text).hunt is not None
         assert [problem for problem in check_scenario(text) if problem.is_error] == []
         assert check(text) == []
 
 
-def test_what_an_event_says_is_said_as_one():
+def test_faults_that_fit_an_event_are_written_as_that_event():
     faults = (
         Crash(100, "leader", "unsynced", 600),
         Crash(110, "m2", "disk", 0),
@@ -108,7 +108,7 @@ def test_what_an_event_says_is_said_as_one():
 def test_every_kind_of_fault_is_written_as_an_event():
     kinds = set()
     for seed in range(12):
-        plan = plan_of(seed, "uniform")
+        plan = generate_plan(seed, "uniform")
         text = write(Finding(plan))
         assert "faults:" not in text
         assert read(text).plan.faults == tuple(map(canonical, plan.faults))
@@ -123,16 +123,16 @@ def documented_events() -> list[str]:
 
 
 @pytest.mark.parametrize("action", documented_events())
-def test_a_whole_swarm_refuses_the_events_that_need_raft_alone(action):
+def test_a_full_swarm_refuses_raft_only_events(action):
     event = f"{{at: 1s, {action}}}"
     assert len(read_plan(event, "{spares: 1}").faults) == 1
     (error,) = (found for found in check_scenario(f"{HEAD}events: [{event}]") if found.is_error)
-    assert "whole swarm" in error.message
+    assert "full swarm" in error.message
     assert error.line == 3
 
 
-def test_a_cluster_refuses_the_events_that_need_raft_alone():
-    with pytest.raises(InvalidSpec, match="'on' works only in a hunt"):
+def test_a_cluster_refuses_raft_only_events():
+    with pytest.raises(InvalidSpec, match="'on' is supported only in a Raft-only hunt"):
         simswarm.Cluster(managers=1, workers=0).act(crash={"target": "m1", "on": "vote"})
 
 
@@ -177,7 +177,7 @@ def test_events_written_by_hand_are_understood(event, fault):
          Link(1000, 1000, "any", "any", loss=10)),
     ],
 )  # fmt: skip
-def test_a_fault_ends_by_a_later_event_as_it_does_by_its_for(events, fault):
+def test_a_later_event_ends_a_fault_like_its_for_key(events, fault):
     assert read_plan(events).faults == (fault,)
 
 
@@ -195,28 +195,28 @@ def test_leaving_an_event_out_leaves_the_others_as_they_are():
 WRONG = [
     ("events: [{at: 1s, crash: m7}]", 3, 26, "members: m1, m2, m3"),
     ("events: [{at: 1s, scale: {web: 3}}]", 3, 19, "crash, restart"),
-    ("events: [{at: 1s, restart: m1}]", 3, 19, "nothing to end"),
+    ("events: [{at: 1s, restart: m1}]", 3, 19, "matches no active fault"),
     ("events: [{at: 1s, crash: m1, for: 1s}, {at: 2s, restart: m1}]", 3, 49, "`for`"),
-    ("events: [{at: 1s, crash: all}, {at: 2s, restart: m1}]", 3, 41, "nothing to end"),
-    ("events: [{at: 1us, pause: m1}]", 3, 15, "whole milliseconds"),
-    ("events: [{every: 1s, pause: m1}]", 3, 22, "exact time"),
+    ("events: [{at: 1s, crash: all}, {at: 2s, restart: m1}]", 3, 41, "matches no active fault"),
+    ("events: [{at: 1us, pause: m1}]", 3, 15, "multiples of 1ms"),
+    ("events: [{every: 1s, pause: m1}]", 3, 22, "fixed time"),
     ("events: [{at: 1s, pause: followers}]", 3, 26, "kind of target"),
     ("events: [{at: 1s, disk: {target: m1, corrupt: 1%}}]", 3, 47, "'corrupt'"),
     ("events: [{at: 1s, partition: [[leader, m1]]}]", 3, 30, "leader"),
     ("events: [{at: 1s, partition: {groups: m1, only: raft}}]", 3, 49, "'only'"),
     ("events: [{at: 1s, raft: {do: add, target: m1, count: 2}}]", 3, 54, "'count'"),
-    ("events: [{at: 1s, crash: {target: m1, nth: 2}}]", 3, 26, "needs on"),
+    ("events: [{at: 1s, crash: {target: m1, nth: 2}}]", 3, 26, "requires 'on'"),
     ("expect: [{at_end: 'true'}]", 3, 1, "'expect'"),
     ("events: [{at: 1s, crsh: m1}]", 3, 19, "did you mean 'crash'"),
     ("x-hunt: {fault_phase: 3}", 3, 23, "3s"),
     ("x-hunt: {cliens: 3}", 3, 10, "'clients'"),
     ("x-hunt: {clients: many}", 3, 19, "'many'"),
-    ("x-hunt: {clients: 99}", 3, 19, "not within"),
-    ("x-hunt: {members: 5}", 3, 10, "above"),
+    ("x-hunt: {clients: 99}", 3, 19, "expected a value between 0 and 64"),
+    ("x-hunt: {members: 5}", 3, 10, "top-level key"),
     ("x-hunt: {mutant: R99}", 3, 18, "planted bug"),
-    ("x-hunt: {violated: [1]}", 3, 20, "text"),
+    ("x-hunt: {violated: [1]}", 3, 20, "expected a string"),
     ("x-hunt:", 3, 1, "x-hunt: {}"),
-    ("x-hunt: [clients]", 3, 9, "keys and values"),
+    ("x-hunt: [clients]", 3, 9, "expected a mapping"),
     ("x-mutant: R07", 3, 1, "x-hunt: {mutant"),
     ("until: 0s", 3, 1, "'until'"),
     ("x-hunt: {faults: []}", 3, 10, "'faults'"),
@@ -224,7 +224,7 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("line", "row", "column", "said"), WRONG)
-def test_what_is_wrong_is_told_with_its_place(line, row, column, said):
+def test_errors_are_reported_with_their_location(line, row, column, said):
     rest = "" if line.startswith("x-hunt") else "x-hunt: {}\n"
     text = f"{HEAD}{line}\n{rest}"
     found = [problem for problem in check(text) if problem.is_error]
@@ -238,7 +238,7 @@ def test_what_is_wrong_is_told_with_its_place(line, row, column, said):
 @pytest.mark.parametrize(
     ("cluster", "said"),
     [
-        ("{workers: 2}", "managers alone"),
+        ("{workers: 2}", "can't have workers"),
         ("{workers: 0, zones: [a]}", "'zones'"),
         ("{workers: 0, network: wan}", "network"),
         ("{workers: 0, network: {profile: lan, loss: 1%}}", "network"),
@@ -252,7 +252,7 @@ def test_a_cluster_that_cannot_be_hunted_is_refused(cluster, said):
 
 
 @given(st.text(max_size=60))
-def test_any_text_is_a_plan_or_errors(text):
+def test_any_string_is_a_plan_or_errors(text):
     with contextlib.suppress(ScenarioErrors):
         assert read(f"{HEAD}x-hunt: {{}}\n{text}\n").plan.members == 3
 
@@ -270,7 +270,7 @@ def test_runs_have_the_shape_of_all_results_and_bundles_replay(tmp_path):
     result = run.result
     for key in ("scenario", "seed", "digest", "verdict", "invariants", "nodes", "raft", "timing"):
         assert key in result
-    broken = [one["name"] for one in result["invariants"] if one["violations"]]
+    broken = [invariant["name"] for invariant in result["invariants"] if invariant["violations"]]
     assert broken == [result["hunt"]["invariant"]]
     assert not result["hunt"]["as_recorded"]
     bundle = Bundle(run.save(tmp_path / "x.swrun"))
@@ -283,11 +283,11 @@ def test_a_hunt_ends_by_itself():
 
 
 @pytest.mark.slow
-def test_a_fresh_process_with_other_hashes_plays_the_same():
-    run = simswarm.run(write(Finding(plan_of(11, "swarm"))))
-    assert determinism.check_again(run, run.lock()) is None
-    other = simswarm.run(write(Finding(plan_of(12, "swarm"))))
-    assert determinism.check_again(other, run.lock()) is not None
+def test_a_fresh_process_with_another_hash_seed_gives_the_same_run():
+    run = simswarm.run(write(Finding(generate_plan(11, "swarm"))))
+    assert determinism.verify_determinism(run, run.lock()) is None
+    other = simswarm.run(write(Finding(generate_plan(12, "swarm"))))
+    assert determinism.verify_determinism(other, run.lock()) is not None
 
 
 def test_the_file_in_the_docs_shows_what_it_says():

@@ -1,4 +1,4 @@
-"""Planted bugs are found, made small, and gone again."""
+"""Planted bugs are found, shrunk, and removed afterwards."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ import pytest
 
 from simswarm.hunt.mutants import MUTANTS, mutant, planted
 from simswarm.hunt.planfile import read, write
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import Plan
-from simswarm.hunt.raft.run import HELD, play
-from simswarm.hunt.raft.simplifications import plan_shrinker
+from simswarm.hunt.raft.run import PASSED, play
+from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.search import Chunk, Search, run_chunk
-from simswarm.hunt.target import Managers
+from simswarm.hunt.target import ManagersTarget
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft.raft import Raft
@@ -24,7 +24,7 @@ SLOW = [id for id, found in MUTANTS.items() if not found.equivalent and id not i
 
 
 def found_within(id: str, seeds: int):
-    totals = run_chunk(Chunk(Managers("swarm", id), 1, seeds))
+    totals = run_chunk(Chunk(ManagersTarget("swarm", id), 1, seeds))
     return totals.failed[0] if totals.failed else None
 
 
@@ -41,31 +41,31 @@ def test_every_planted_bug_is_found_in_time(id):
     assert found_within(id, 8000) is not None
 
 
-def test_a_planted_bug_is_gone_afterwards():
+def test_a_planted_bug_is_removed_afterwards():
     before = Raft.send_durable
     with planted("D03"):
         assert Raft.send_durable is not before
         assert play(Plan()).violated
     assert Raft.send_durable is before
-    assert play(Plan()).verdict == HELD
+    assert play(Plan()).verdict == PASSED
 
 
 def test_every_mutant_can_be_planted_and_removed():
     for id in MUTANTS:
         with planted(id):
             pass
-    assert play(Plan()).verdict == HELD
+    assert play(Plan()).verdict == PASSED
 
 
-def test_an_unknown_mutant_is_refused_with_what_there_is():
+def test_an_unknown_mutant_is_refused_with_the_list_of_known_ones():
     with pytest.raises(Unsupported, match="E04"):
         mutant("X99")
 
 
 @pytest.mark.slow
-def test_what_is_left_still_fails_and_each_fault_is_necessary():
+def test_a_shrunk_plan_still_fails_and_each_fault_is_necessary():
     seed, invariant, _ = found_within("R02", 400)
-    caught = Managers("swarm", "R02").shrink(seed)
+    caught = ManagersTarget("swarm", "R02").shrink(seed)
     small = caught.finding.plan
     assert caught.outcome.invariant == invariant
     assert len(small.faults) < len(caught.found.faults)
@@ -82,20 +82,20 @@ def test_what_is_left_still_fails_and_each_fault_is_necessary():
 @pytest.mark.slow
 def test_shrinking_keeps_to_its_budget():
     with planted("R18"):
-        plans = (plan_of(seed, "swarm") for seed in range(100))
+        plans = (generate_plan(seed, "swarm") for seed in range(100))
         plan = next(plan for plan in plans if play(plan).violated)
-        shrinker = plan_shrinker(plan, play(plan), budget=5)
+        shrinker = build_plan_shrinker(plan, play(plan), budget=5)
         shrinker.shrink()
     assert shrinker.runs <= 5
 
 
-def test_a_search_stops_at_the_first_violation_and_knows_where_to_go_on():
+def test_a_search_stops_at_the_first_violation_and_can_resume():
     # in this process, so that nothing is planted in another test's worker
     with ThreadPoolExecutor(1) as pool:
-        found = Search(Managers("swarm", "R07"), 1, 400)
+        found = Search(ManagersTarget("swarm", "R07"), 1, 400)
         found.run(pool, 1)
         assert found.totals.failed
-        clean = Search(Managers("calm"), 1, 25)
+        clean = Search(ManagersTarget("no-faults"), 1, 25)
         clean.run(pool, 1)
     assert not clean.totals.failed
     assert clean.totals.runs == 25

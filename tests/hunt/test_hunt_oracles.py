@@ -1,4 +1,4 @@
-"""Every oracle can fail: each is shown something wrong, by a planted bug or by hand."""
+"""Every oracle can fail: each gets a violation from a planted bug or from handwritten state."""
 
 from __future__ import annotations
 
@@ -9,15 +9,14 @@ from typing import Any
 
 import pytest
 
-from simswarm.check.raft.ballots import Ballot, Ballots
+from simswarm.check.raft.ballots import Ballot, VoteTracker
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft import oracles as oracles_module
 from simswarm.hunt.raft import run as run_module
 from simswarm.hunt.raft import watchdog as watchdog_module
 from simswarm.hunt.raft.clients import Clients
-from simswarm.hunt.raft.draw import plan_of
-from simswarm.hunt.raft.found import Checks, InvariantViolated, violated
-from simswarm.hunt.raft.kv_state_machine import Done, KVStateMachine, stamped
+from simswarm.hunt.raft.draw import generate_plan
+from simswarm.hunt.raft.kv_state_machine import Done, KVStateMachine, encode_with_timestamp
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.oracles import Oracles
 from simswarm.hunt.raft.plan import (
@@ -32,8 +31,9 @@ from simswarm.hunt.raft.plan import (
     Replay,
     Transfer,
 )
-from simswarm.hunt.raft.reference import Reference
-from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.reference import ReferenceModel
+from simswarm.hunt.raft.run import PASSED, play
+from simswarm.hunt.raft.violations import Checks, InvariantViolated, violated
 from simswarm.hunt.raft.watchdog import watchdog
 from simswarm.hunt.register_commands import Command
 from simswarm.hunt.result import HuntRun
@@ -79,9 +79,9 @@ def found_in(plan: Plan) -> str:
     return play(plan).invariant
 
 
-def test_without_a_planted_bug_the_same_plans_hold():
+def test_without_a_planted_bug_the_same_plans_pass():
     for plan in (QUIET, SNAPSHOTS, CHANGES, READS):
-        assert play(plan).verdict == HELD, plan
+        assert play(plan).verdict == PASSED, plan
 
 
 SNAPSHOTS = Plan(snapshot_every=10, faults=(Crash(500, "leader", "unsynced", 300),))
@@ -103,7 +103,7 @@ STALE = Plan(
 READS = Plan(reads="index", share_of_reads=60, faults=(Isolate(500, 800, "leader"),))
 
 
-def test_the_same_numbered_command_twice():
+def test_a_duplicate_numbered_command_is_detected():
     def wrong(self: SessionTable, session: int, number: int, reply: bytes) -> None:
         """Nothing is remembered."""
 
@@ -112,26 +112,26 @@ def test_the_same_numbered_command_twice():
         assert found_in(Plan(clients=4, think=20, faults=faults)) == "applied entries match the log"
 
 
-def test_a_command_that_takes_effect_twice_by_the_log():
-    reference = Reference((1, 2, 3), 500, snapshots=False)
+def test_a_command_applied_twice_from_the_log_is_detected():
+    reference = ReferenceModel((1, 2, 3), 500, snapshots=False)
     opened = Command(1, 0, "open", "", stamp=0)
     first = Command(1, 1, "append", "k1", "a ", session=1, stamp=10)
     late = replace(first, stamp=2000)
     for index, command in enumerate((opened, first, late), 1):
         reference.apply(Entry(1, index, _data(command)))
     assert reference.ended == 1
-    assert not reference.twice
+    assert not reference.duplicate_effect
     again = replace(first, session=4, stamp=2000)
     for index, command in enumerate((replace(opened, stamp=2000), again), 4):
         reference.apply(Entry(1, index, _data(command)))
-    assert "took effect at entry 2 and at entry 5" in reference.twice
+    assert "took effect at entry 2 and at entry 5" in reference.duplicate_effect
 
 
 def _data(command: Command) -> bytes:
-    return stamped(command, command.stamp)
+    return encode_with_timestamp(command, command.stamp)
 
 
-def test_registers_that_do_something_else():
+def test_misbehaving_registers_are_detected():
     perform = KVStateMachine.perform
     count = iter(range(1 << 30))
 
@@ -145,7 +145,7 @@ def test_registers_that_do_something_else():
         assert found_in(QUIET) == "applied entries match the log"
 
 
-def test_a_snapshot_without_sessions():
+def test_a_snapshot_without_sessions_is_detected():
     original = KVStateMachine.snapshot
 
     def wrong(self: KVStateMachine) -> bytes:
@@ -158,7 +158,7 @@ def test_a_snapshot_without_sessions():
         assert found_in(SNAPSHOTS) == "snapshots match the log"
 
 
-def test_a_snapshot_with_other_members():
+def test_a_snapshot_with_wrong_members_is_detected():
     right = consensus_module.Snapshotter.begin
 
     def wrong(self: Any, index: int, term: int, membership: Membership, capture: Any) -> None:
@@ -169,7 +169,7 @@ def test_a_snapshot_with_other_members():
 
 
 def test_a_wrong_snapshot_is_compared_with_the_members_of_its_own_entry():
-    reference = Reference((1, 2, 3), 500, snapshots=False)
+    reference = ReferenceModel((1, 2, 3), 500, snapshots=False)
     reference.apply(Entry(1, 1, b""))
     remove = ConfChange((MemberChange(ChangeKind.REMOVE, 3),))
     reference.apply(Entry(1, 2, encode_change(remove), EntryKind.CONFIG))
@@ -184,55 +184,56 @@ def test_a_wrong_snapshot_is_compared_with_the_members_of_its_own_entry():
         count=lambda name: None,
         _require=Checks("snapshots match the log").require,
     )
-    with pytest.raises(InvariantViolated, match=r"entry 1 has \{m1\}, not \{m1 m2 m3\}"):
+    message = r"entry 1 has the configuration \{m1\}; expected \{m1 m2 m3\}"
+    with pytest.raises(InvariantViolated, match=message):
         Oracles._on_snapshot(oracles, seen)
 
 
-def test_two_votes_in_a_term():
-    ballots = Ballots(violated)
-    ballots.asked("m1", Ballot(3, 1, 0), 0)
-    ballots.asked("m1", Ballot(3, 2, 7), 0)
+def test_two_votes_in_a_term_are_detected():
+    ballots = VoteTracker(violated)
+    ballots.count_or_defer_vote("m1", Ballot(3, 1, 0), 0)
+    ballots.count_or_defer_vote("m1", Ballot(3, 2, 7), 0)
     with pytest.raises(InvariantViolated, match="one vote per term"):
-        ballots.written("m1", 7)
+        ballots.on_write_completed("m1", 7)
 
 
 def test_a_vote_that_is_written_stays_as_long_as_its_term():
-    ballots = Ballots(violated)
-    ballots.wrote("m1", HardState(3, 2, 0), 1)
-    ballots.wrote("m1", HardState(4, 0, 0), 2)
-    ballots.wrote("m1", HardState(4, 1, 0), 3)
+    ballots = VoteTracker(violated)
+    ballots.on_write_requested("m1", HardState(3, 2, 0), 1)
+    ballots.on_write_requested("m1", HardState(4, 0, 0), 2)
+    ballots.on_write_requested("m1", HardState(4, 1, 0), 3)
     with pytest.raises(InvariantViolated, match="one vote per term"):
-        ballots.wrote("m1", HardState(4, 0, 0), 4)
+        ballots.on_write_requested("m1", HardState(4, 0, 0), 4)
     with pytest.raises(InvariantViolated, match="terms never decrease"):
-        ballots.wrote("m1", HardState(3, 1, 0), 4)
+        ballots.on_write_requested("m1", HardState(3, 1, 0), 4)
 
 
 def test_a_member_starts_with_the_vote_that_was_durable():
-    ballots = Ballots(violated)
-    ballots.wrote("m1", HardState(3, 2, 0), 1)
-    ballots.written("m1", 1)
-    ballots.wrote("m1", HardState(4, 1, 0), 2)
-    ballots.booted("m1", 3, 2)
+    ballots = VoteTracker(violated)
+    ballots.on_write_requested("m1", HardState(3, 2, 0), 1)
+    ballots.on_write_completed("m1", 1)
+    ballots.on_write_requested("m1", HardState(4, 1, 0), 2)
+    ballots.on_boot("m1", 3, 2)
     with pytest.raises(InvariantViolated, match="one vote per term"):
-        ballots.booted("m1", 3, 0)
+        ballots.on_boot("m1", 3, 0)
     with pytest.raises(InvariantViolated, match="terms never decrease"):
-        ballots.booted("m1", 2, 2)
+        ballots.on_boot("m1", 2, 2)
 
 
 def test_a_vote_that_waited_for_its_write_when_its_member_crashed_was_never_cast():
-    ballots = Ballots(violated)
-    ballots.asked("m1", Ballot(3, 1, 7), 0)
-    ballots.crashed("m1")
-    ballots.written("m1", 7)
-    assert not ballots.voters(3, 1)
+    ballots = VoteTracker(violated)
+    ballots.count_or_defer_vote("m1", Ballot(3, 1, 7), 0)
+    ballots.on_crash("m1")
+    ballots.on_write_completed("m1", 7)
+    assert not ballots.get_voters(3, 1)
 
 
-def test_one_vote_of_three_elects():
+def test_an_election_with_one_vote_of_three_is_detected():
     with planted(quorum, "majority", lambda voters: 1):
         assert found_in(QUIET) == "elected by a majority"
 
 
-def test_a_leader_that_shortens_its_log():
+def test_a_leader_that_truncates_its_log_is_detected():
     right = leader.tick
 
     def wrong(raft: Raft) -> None:
@@ -248,7 +249,7 @@ def test_a_leader_that_shortens_its_log():
         assert found_in(plan) == "leader append-only"
 
 
-def test_a_follower_that_commits_first():
+def test_a_follower_that_commits_before_its_leader_is_detected():
     right = Log.merge
 
     def wrong(self: Log, entries: Any) -> None:
@@ -259,7 +260,7 @@ def test_a_follower_that_commits_first():
         assert found_in(QUIET) == "log indexes never decrease"
 
 
-def test_commits_without_a_majority():
+def test_commits_without_a_majority_are_detected():
     def wrong(raft: Raft) -> None:
         if raft.log.commit_to(max(seen.match for seen in raft.progress.values())):
             raft.append_due = True
@@ -269,17 +270,17 @@ def test_commits_without_a_majority():
 
 
 @pytest.mark.slow
-def test_entries_of_earlier_terms_are_counted():
+def test_committing_earlier_terms_by_counting_replicas_is_detected():
     def wrong(raft: Raft) -> None:
         if raft.log.commit_to(quorum.committed_index([seen.match for seen in raft.voting])):
             raft.append_due = True
 
     with planted(leader, "maybe_commit", wrong):
-        plans = (plan_of(seed, "replication") for seed in range(3000, 3060))
+        plans = (generate_plan(seed, "replication") for seed in range(3000, 3060))
         assert "commits need a current-term entry" in {found_in(plan) for plan in plans}
 
 
-def test_what_a_disk_does_not_hold_is_believed():
+def test_treating_unwritten_entries_as_durable_is_detected():
     right = RawNode.ready
 
     def wrong(self: RawNode) -> Any:
@@ -295,7 +296,7 @@ def test_what_a_disk_does_not_hold_is_believed():
         )
 
 
-def test_a_leader_that_believes_too_much():
+def test_a_match_index_that_is_too_high_is_detected():
     right = leader.on_append_reply
 
     def wrong(raft: Raft, message: Any) -> None:
@@ -314,7 +315,7 @@ def test_a_leader_that_believes_too_much():
         rules[AppendEntriesReply] = right
 
 
-def test_a_log_that_is_read_back_without_its_end():
+def test_a_log_that_lost_its_tail_on_restart_is_detected():
     right = consensus_module.read
 
     def wrong(*given: Any) -> StoredLog:
@@ -330,7 +331,7 @@ def test_a_log_that_is_read_back_without_its_end():
         )
 
 
-def test_a_member_that_comes_back_in_an_old_term():
+def test_a_member_that_restarts_in_an_old_term_is_detected():
     right = consensus_module.read
 
     def wrong(*given: Any) -> StoredLog:
@@ -343,22 +344,22 @@ def test_a_member_that_comes_back_in_an_old_term():
         assert found_in(plan) == "terms never decrease"
 
 
-def test_another_configuration_on_one_member():
-    right = reconfigure.outcome
+def test_a_diverging_configuration_on_one_member_is_detected():
+    right = reconfigure.compute_next_config
 
     def wrong(raft: Raft, before: Membership, entry: Entry) -> Any:
         after = right(raft, before, entry)
         return before if raft.id == 2 else after
 
-    with planted(reconfigure, "outcome", wrong):
+    with planted(reconfigure, "compute_next_config", wrong):
         assert found_in(CHANGES) in (
             "members agree on the configuration",
             "no impossible state (AssertionError)",
         )
 
 
-def test_a_change_before_an_entry_of_the_own_term():
-    refusal = reconfigure.refusal
+def test_a_membership_change_before_a_commit_in_the_leaders_term_is_detected():
+    refusal = reconfigure.get_refusal_reason
 
     def wrong(raft: Raft, wanted: Any) -> str:
         said = refusal(raft, wanted)
@@ -371,14 +372,14 @@ def test_a_change_before_an_entry_of_the_own_term():
         Change(10, "learn", "m5", span=1500),
         Link(0, 1500, "any", "any", latency=40),
     )
-    with planted(reconfigure, "refusal", wrong):
+    with planted(reconfigure, "get_refusal_reason", wrong):
         assert (
             found_in(Plan(spares=2, fault_phase=1600, faults=faults))
             == "one membership change at a time"
         )
 
 
-def test_quorums_that_need_not_meet():
+def test_disjoint_quorums_are_detected():
     oracle = oracles_module
     assert oracle.quorums_overlap(Membership((1, 2, 3)), Membership((1, 2, 3, 4)))
     assert not oracle.quorums_overlap(Membership((1, 2, 3)), Membership((1, 2, 3, 4, 5)))
@@ -386,33 +387,33 @@ def test_quorums_that_need_not_meet():
     assert not oracle.quorums_overlap(Membership((1, 2), (1, 3)), Membership((4, 5)))
 
 
-def test_an_election_in_a_configuration_that_has_nothing_to_do_with_the_committed_one():
+def test_an_election_in_a_configuration_unrelated_to_the_committed_one_is_detected():
     with planted(oracles_module, "quorums_overlap", lambda one, other: False):
         assert found_in(QUIET) == "quorums overlap"
 
 
-def test_a_read_of_the_past():
+def test_a_stale_read_is_detected():
     def wrong(raft: Raft, ticket: Any) -> None:
-        reads_module._answer(raft, ticket, raft.log.committed)
+        reads_module._send_read_index(raft, ticket, raft.log.committed)
 
-    with planted(reads_module, "_take", wrong):
+    with planted(reads_module, "_accept_read", wrong):
         assert found_in(STALE) == "reads see acknowledged writes"
 
 
-def test_a_read_that_is_forgotten():
-    with planted(reads_module, "_take", lambda raft, ticket: None):
+def test_a_dropped_read_is_detected():
+    with planted(reads_module, "_accept_read", lambda raft, ticket: None):
         assert found_in(READS) == "every read is answered"
 
 
-def test_a_learner_that_stands_for_election():
+def test_a_learner_that_campaigns_is_detected():
     faults = (Change(300, "learn", "m4", span=200), Isolate(800, 1000, "m4"))
     plan = Plan(spares=1, fault_phase=2000, faults=faults)
-    assert play(plan).verdict == HELD
+    assert play(plan).verdict == PASSED
     with planted(candidate, "may_campaign", lambda raft: bool(raft.membership.voters)):
         assert found_in(plan) == "only voters start elections"
 
 
-def test_a_lease_that_never_ends():
+def test_a_lease_that_never_expires_is_detected():
     def wrong(raft: Raft) -> bool:
         return raft.role is Role.LEADER and raft.reads.lease_from > 0
 
@@ -423,7 +424,7 @@ def test_a_lease_that_never_ends():
     assert found & {"a lease is exclusive", "reads see acknowledged writes"}
 
 
-def test_an_answer_below_what_was_acknowledged_before():
+def test_a_response_below_an_earlier_acknowledgement_is_detected():
     clients = Clients.__new__(Clients)
     clients.checks_indexes, clients.acknowledged = True, 9
     clients.checks = Checks("reads see acknowledged writes")
@@ -431,12 +432,12 @@ def test_an_answer_below_what_was_acknowledged_before():
         clients.check(Command(1, 1, "read", "k1"), Done("x", 7), 9)
 
 
-def test_steps_without_end():
+def test_endless_steps_are_detected():
     assert found_in(Plan(max_steps=200)) == "no endless loop"
 
 
-def test_a_single_step_without_end():
-    def wrong(raft: Raft, *, tell_commit: bool) -> None:
+def test_a_step_that_never_returns_is_detected():
+    def wrong(raft: Raft, *, send_commit: bool) -> None:
         while raft.term < 1 << 60:
             pass
 
@@ -468,47 +469,47 @@ def test_an_endless_loop_ends_though_the_first_alarm_is_lost():
         spin()
 
 
-def test_more_and_more_under_way():
+def test_unbounded_growth_of_messages_in_flight_is_detected():
     with planted(watchdog_module, "MAX_PENDING", 5):
         assert found_in(QUIET) == "no endless loop"
 
 
-def test_nobody_stands_for_election():
+def test_a_group_without_candidates_is_detected():
     with planted(candidate, "campaign", lambda raft: None):
         assert found_in(Plan(fault_phase=200)) == "election timeouts start elections"
 
 
-def test_nobody_wins_an_election():
+def test_elections_without_a_winner_are_detected():
     with planted(quorum, "tally", lambda votes, membership: quorum.VoteResult.PENDING):
         assert found_in(Plan(fault_phase=200)) == "a leader is elected"
 
 
-def test_a_leader_that_takes_no_writes():
+def test_a_leader_that_accepts_no_writes_is_detected():
     with planted(RawNode, "propose", lambda self, data: None):
         assert found_in(Plan(fault_phase=200)) == "progress"
 
 
-def test_a_transfer_that_is_never_over():
+def test_a_transfer_that_never_ends_is_detected():
     def wrong(raft: Raft, target: int) -> None:
         raft.transferee, raft.transfer_ends = target, 1 << 60
 
     with (
         planted(leader, "transfer", wrong),
-        planted(leader, "_offer_leadership", lambda raft: None),
+        planted(leader, "_maybe_send_timeout_now", lambda raft: None),
     ):
         plan = Plan(fault_phase=600, faults=(Transfer(500, "m1"), Transfer(501, "m2")))
         assert found_in(plan) in ("progress", "leadership transfers end")
 
 
-def test_a_joint_configuration_that_is_never_left():
+def test_a_joint_configuration_that_is_never_left_is_detected():
     change = Change(500, "replace", "m1", "m4", joint=True)
     by_itself, by_order = (
         Plan(spares=1, faults=(replace(change, stay=stay),)) for stay in (False, True)
     )
     with planted(reconfigure, "leave_joint", lambda raft: None):
         assert found_in(by_itself) == "joint configurations end"
-        assert play(by_order).verdict == HELD  # the operator sees to it
-    with planted(reconfigure, "refusal", _no_leaving(reconfigure.refusal)):
+        assert play(by_order).verdict == PASSED  # the operator sees to it
+    with planted(reconfigure, "get_refusal_reason", _no_leaving(reconfigure.get_refusal_reason)):
         assert found_in(by_order) == "joint configurations end"
 
 
@@ -519,19 +520,19 @@ def _no_leaving(right: Any) -> Any:
     return wrong
 
 
-def test_a_learner_that_never_gets_a_vote():
-    right = reconfigure.refusal
+def test_a_learner_that_is_never_promoted_is_detected():
+    right = reconfigure.get_refusal_reason
 
     def refuse(raft: Raft, wanted: Any) -> str:
-        promotes = any(one.id in raft.membership.learners for one in wanted.changes)
+        promotes = any(change.id in raft.membership.learners for change in wanted.changes)
         return right(raft, wanted) or ("no" if promotes else "")
 
-    with planted(reconfigure, "refusal", refuse):
+    with planted(reconfigure, "get_refusal_reason", refuse):
         plan = Plan(spares=1, faults=(Change(500, "learn", "m4"),))
         assert found_in(plan) == "learners are promoted"
 
 
-def test_members_that_stay_behind():
+def test_members_that_never_catch_up_are_detected():
     right = leader._send_append
 
     def wrong(raft: Raft, peer: int, progress: Any) -> bool:
@@ -543,7 +544,7 @@ def test_members_that_stay_behind():
         )
 
 
-def test_news_that_got_lost_and_is_not_told_again():
+def test_a_lost_message_that_is_never_resent_is_detected():
     def wrong(raft: Raft) -> None:
         for peer in raft.peers:
             raft.send(LeaderHeartbeat(raft.term, raft.id, peer, 0))
@@ -553,8 +554,8 @@ def test_news_that_got_lost_and_is_not_told_again():
         assert "members catch up" in map(found_in, plans)
 
 
-def test_an_acknowledgement_of_a_term_that_is_over():
-    right = step_module._on_smaller_term
+def test_an_acknowledgement_from_a_past_term_is_detected():
+    right = step_module._on_stale_term_message
 
     def wrong(raft: Raft, message: Any) -> None:
         if isinstance(message, AppendEntriesReply) and raft.role is Role.LEADER:
@@ -569,11 +570,11 @@ def test_an_acknowledgement_of_a_term_that_is_over():
         Isolate(600, 900, "m3"),
         Transfer(650, "m1"),
     )
-    with planted(step_module, "_on_smaller_term", wrong):
+    with planted(step_module, "_on_stale_term_message", wrong):
         assert found_in(Plan(members=5, faults=faults)) == "follower progress is correct"
 
 
-def test_a_leader_that_gives_up_for_no_reason():
+def test_a_leader_that_steps_down_without_cause_is_detected():
     right = leader.tick
 
     def wrong(raft: Raft) -> None:
@@ -592,19 +593,19 @@ def _tick(node: RawNode, of_leader: Any) -> None:
         candidate.tick(node.raft)
 
 
-def test_client_oracles_alone_see_what_clients_see():
+def test_client_oracles_detect_client_visible_bugs_on_their_own():
     def wrong(raft: Raft, ticket: Any) -> None:
-        reads_module._answer(raft, ticket, raft.log.committed)
+        reads_module._send_read_index(raft, ticket, raft.log.committed)
 
-    with planted(reads_module, "_take", wrong):
+    with planted(reads_module, "_accept_read", wrong):
         outcome = play(STALE, oracles="client")
     assert outcome.invariant == "linearizable"
-    assert outcome.wrong_answer.op == "read"
+    assert outcome.wrong_response.op == "read"
     run = HuntRun(load_scenario(write(Finding(STALE))), Finding(STALE), outcome, 0)
     (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
-    assert round(violation["at"] * 1e9) == outcome.wrong_answer.end < outcome.at
+    assert round(violation["at"] * 1e9) == outcome.wrong_response.end < outcome.at
     with planted(KVStateMachine, "snapshot", lambda self: b""):
-        assert play(QUIET, oracles="client").verdict == HELD
+        assert play(QUIET, oracles="client").verdict == PASSED
 
 
 def test_a_step_without_effects_is_checked():

@@ -1,4 +1,4 @@
-"""Plans: what is drawn is valid, and a file gives back what was written."""
+"""Generated plans are valid."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simswarm.hunt.raft.draw import PROFILES, plan_of
+from simswarm.hunt.raft.draw import PROFILES, generate_plan
 from simswarm.hunt.raft.plan import Crash, CrashOnEvent, Link, Partition, Plan
 from simswarm.lab.strategies import hunt_plans
 from simswarm.swarm.base.errors import InvalidSpec
@@ -19,13 +19,15 @@ def test_every_plan_drawn_is_valid(plan):
     plan.validate()
 
 
-def test_a_seed_gives_the_same_plan_to_every_drawer():
-    assert plan_of(7, "swarm") == plan_of(7, "swarm")
-    assert plan_of(7, "swarm") != plan_of(8, "swarm")
+def test_a_seed_gives_the_same_plan_in_every_generator():
+    assert generate_plan(7, "swarm") == generate_plan(7, "swarm")
+    assert generate_plan(7, "swarm") != generate_plan(8, "swarm")
 
 
 def test_swarm_testing_leaves_whole_kinds_out():
-    kinds = [frozenset(type(fault) for fault in plan_of(n, "swarm").faults) for n in range(60)]
+    kinds = [
+        frozenset(type(fault) for fault in generate_plan(n, "swarm").faults) for n in range(60)
+    ]
     for kind in (Crash, CrashOnEvent, Partition, Link):
         have = sum(kind in found for found in kinds)
         assert 5 < have < 55, kind

@@ -1,4 +1,4 @@
-"""The right code shows nothing, whatever is drawn; and what is drawn reaches every mechanism."""
+"""The correct code passes under every profile, and generated plans cover every mechanism."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from simswarm.hunt.raft.draw import PROFILES, plan_of
+from simswarm.hunt.raft.draw import PROFILES, generate_plan
 from simswarm.hunt.raft.fault_generators import KINDS
 from simswarm.hunt.raft.plan import (
     ANY,
@@ -21,12 +21,12 @@ from simswarm.hunt.raft.plan import (
     Replay,
     targets,
 )
-from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, play
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, play
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 
-RIGHT = (HELD, NOT_RECOVERABLE, UNKNOWN)
+RIGHT = (PASSED, NOT_RECOVERABLE, UNKNOWN)
 SEEDS = 25
 RARE = ("joint configuration left by another leader", "keys written anew")
 """Seen about once in several hundred runs; only the slow tests require them."""
@@ -37,7 +37,7 @@ def counted(profile: str, seeds: range) -> tuple[Counter[str], Counter[str]]:
     seen: Counter[str] = Counter()
     verdicts: Counter[str] = Counter()
     for seed in seeds:
-        outcome = play(plan_of(seed, profile))
+        outcome = play(generate_plan(seed, profile))
         assert outcome.verdict in RIGHT, (profile, seed, outcome.invariant, outcome.message)
         verdicts[outcome.verdict] += 1
         seen.update(outcome.counters)
@@ -50,24 +50,24 @@ def batch() -> Counter[str]:
     total: Counter[str] = Counter()
     for profile in PROFILES:
         seen, verdicts = counted(profile, range(SEEDS))
-        assert verdicts[HELD] > SEEDS * 3 // 5, (profile, verdicts)
+        assert verdicts[PASSED] > SEEDS * 3 // 5, (profile, verdicts)
         total += seen
     return total
 
 
 @pytest.mark.slow
-def test_the_right_code_shows_nothing_and_no_kind_of_fault_is_left_out(batch):
+def test_the_correct_code_passes_and_no_kind_of_fault_is_left_out(batch):
     assert [kind for kind in FAULT_KINDS if not batch[kind]] == []
 
 
 @pytest.mark.slow
-def test_members_go_through_everything_that_must_happen_sometimes(batch):
+def test_hunts_reach_every_coverage_goal(batch):
     assert [probe for probe in PROBES if not batch[probe] and probe not in RARE] == []
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("profile", sorted(PROFILES))
-def test_the_right_code_shows_nothing_in_many_hunts(profile):
+def test_the_correct_code_passes_in_many_hunts(profile):
     counted(profile, range(100_000, 101_000))
 
 
@@ -78,25 +78,25 @@ def test_the_default_profile_reaches_everything_by_itself():
 
 
 def test_every_fault_class_is_drawn_by_some_kind():
-    drawn = {type(fault) for seed in range(150) for fault in plan_of(seed, "swarm").faults}
+    drawn = {type(fault) for seed in range(150) for fault in generate_plan(seed, "swarm").faults}
     assert drawn == set(FAULTS)
     assert {kind for profile in PROFILES.values() for kind in profile.kinds} == set(KINDS)
 
 
 def test_swarm_testing_leaves_features_out_and_uniform_does_not_choose_among_faults():
-    swarm = [plan_of(seed, "swarm") for seed in range(60)]
+    swarm = [generate_plan(seed, "swarm") for seed in range(60)]
     for feature in ("snapshot_every", "segment_bytes", "encrypted", "spares", "value_bytes"):
         having = sum(bool(getattr(plan, feature)) for plan in swarm)
         assert 5 < having < 55, feature
     kinds = [len({type(fault) for fault in plan.faults}) for plan in swarm]
     assert min(kinds) < 5
     for seed in range(10):
-        assert len({type(fault) for fault in plan_of(seed, "uniform").faults}) > 8
+        assert len({type(fault) for fault in generate_plan(seed, "uniform").faults}) > 8
 
 
 def test_clocks_keep_to_what_leases_allow_and_disks_to_the_budget():
     for seed in range(300):
-        plan = plan_of(seed, "swarm")
+        plan = generate_plan(seed, "swarm")
         lost = [f for f in plan.faults if isinstance(f, Corrupt)]
         lost += [f for f in plan.faults if isinstance(f, Crash) and f.lose == "disk"]
         assert len(lost) <= plan.members - plan.majority + 1
@@ -111,19 +111,19 @@ def test_clocks_keep_to_what_leases_allow_and_disks_to_the_budget():
         (Plan(reads="lease", check_quorum=False), "check_quorum"),
         (Plan(reads="guess"), "reads"),
         (Plan(reads="lease", faults=(BadClock(0, 100, "m1", 10),)), "drift"),
-        (Plan(faults=(Change(0, "add", "m4"),)), "not one of"),
+        (Plan(faults=(Change(0, "add", "m4"),)), "expected one of"),
         (Plan(spares=1, faults=(Change(0, "swap", "m4"),)), "change"),
         (Plan(faults=(Replay(0, 100, "Gossip", 100),)), "message"),
         (Plan(faults=(CrashOnEvent(0, "m1", "effect", "nothing", 10, 0),)), "nth"),
         (Plan(spares=9), "spares"),
     ],
 )
-def test_what_makes_no_sense_is_refused(plan, said):
+def test_invalid_arguments_are_refused(plan, said):
     with pytest.raises(InvalidSpec, match=said):
         plan.validate()
 
 
-def test_a_run_with_everything_on_is_the_same_twice():
+def test_a_run_with_all_features_enabled_is_deterministic():
     plan = Plan(
         members=4,
         spares=2,
@@ -137,7 +137,7 @@ def test_a_run_with_everything_on_is_the_same_twice():
         faults=tuple(
             fault
             for seed in (3, 8)
-            for fault in plan_of(seed, "swarm").faults
+            for fault in generate_plan(seed, "swarm").faults
             if not isinstance(fault, BadClock)
         ),
     )

@@ -1,4 +1,4 @@
-"""One hunt: the right code holds, faults do what they say, the same plan gives the same run."""
+"""Single hunts: the correct code passes, faults take effect, and runs are deterministic."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import (
     BadDisk,
     Crash,
@@ -18,23 +18,23 @@ from simswarm.hunt.raft.plan import (
     Plan,
     PowerLoss,
 )
-from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, play
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, play
 from simswarm.swarm.base.time import MILLISECOND
 
-RIGHT = (HELD, NOT_RECOVERABLE, UNKNOWN)
+RIGHT = (PASSED, NOT_RECOVERABLE, UNKNOWN)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", ["swarm", "network", "disk", "churn"])
-def test_the_right_code_shows_nothing(profile):
+def test_the_correct_code_passes(profile):
     for seed in range(15):
-        outcome = play(plan_of(seed, profile))
+        outcome = play(generate_plan(seed, profile))
         assert outcome.verdict in RIGHT, (seed, outcome.invariant, outcome.message)
 
 
 def test_a_quiet_hunt_elects_once_and_serves_its_clients():
     outcome = play(Plan())
-    assert outcome.verdict == HELD
+    assert outcome.verdict == PASSED
     assert outcome.counters["elections"] == 1
     assert outcome.counters["operations"] > 50
 
@@ -49,7 +49,7 @@ def test_faults_happen():
         PowerLoss(2600, ("m1", "m2", "m3"), 100),
     )
     outcome = play(Plan(members=5, faults=faults), keep_trace=True)
-    assert outcome.verdict == HELD
+    assert outcome.verdict == PASSED
     for kind in ("crash", "pause", "isolate", "crash_on_event", "disk", "power_loss"):
         assert outcome.counters[kind] >= 1, kind
     kinds = {record.kind for record in outcome.records}
@@ -59,11 +59,11 @@ def test_faults_happen():
 def test_two_lost_disks_of_three_are_not_recoverable():
     faults = (Crash(500, "m1", "disk", 0), Crash(900, "m2", "disk", 0))
     assert play(Plan(faults=faults)).verdict == NOT_RECOVERABLE
-    assert play(Plan(faults=faults[:1])).verdict == HELD
+    assert play(Plan(faults=faults[:1])).verdict == PASSED
 
 
 def test_equal_plans_give_equal_digests_and_the_trace_changes_nothing():
-    plan = plan_of(3, "swarm")
+    plan = generate_plan(3, "swarm")
     assert play(plan) == play(plan)
     assert play(plan).digest == play(plan, keep_trace=True).digest
 
@@ -71,10 +71,10 @@ def test_equal_plans_give_equal_digests_and_the_trace_changes_nothing():
 @pytest.mark.slow
 def test_a_hunt_is_the_same_in_another_process_with_another_hash_seed():
     code = (
-        "from simswarm.hunt.raft.draw import plan_of\n"
+        "from simswarm.hunt.raft.draw import generate_plan\n"
         "from simswarm.hunt.raft.run import play\n"
         "for profile in ('swarm', 'membership', 'snapshots', 'reads'):\n"
-        "    print(*(play(plan_of(n, profile)).digest for n in range(4)))"
+        "    print(*(play(generate_plan(n, profile)).digest for n in range(4)))"
     )
     digests = [
         subprocess.run(
@@ -87,7 +87,7 @@ def test_a_hunt_is_the_same_in_another_process_with_another_hash_seed():
         for seed in ("1", "2")
     ]
     assert digests[0] == digests[1]
-    assert digests[0].split()[0] == play(plan_of(0, "swarm")).digest
+    assert digests[0].split()[0] == play(generate_plan(0, "swarm")).digest
 
 
 @pytest.mark.parametrize(
@@ -101,9 +101,9 @@ def test_a_hunt_is_the_same_in_another_process_with_another_hash_seed():
 def test_a_crashed_member_stays_down_for_its_whole_time(fault):
     plan = Plan(faults=(fault,))
     assert fault.down > 2 * plan.max_election_timeout
-    records = [one for one in play(plan, keep_trace=True).records if one.node == "m1"]
+    records = [record for record in play(plan, keep_trace=True).records if record.node == "m1"]
     crashed, restarted = (
-        next(one.t for one in records if one.kind == kind)
+        next(record.t for record in records if record.kind == kind)
         for kind in ("process.crash", "process.restart")
     )
     assert restarted - crashed == fault.down * MILLISECOND

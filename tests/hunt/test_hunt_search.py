@@ -1,4 +1,4 @@
-"""Searching: seeds over workers, a journal that goes on, distinct finds, and the way down."""
+"""Searches: distributing seeds to workers, resuming a journal, distinct findings, and shrinking."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ import pytest
 import simswarm
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.planfile import Finding, read
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import Crash, Pause, Plan, targets
 from simswarm.hunt.raft.run import VIOLATED, Outcome, play
-from simswarm.hunt.raft.simplifications import plan_shrinker
+from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.search import Chunk, Search, Totals, run_chunk
-from simswarm.hunt.target import Managers, smallest_of
+from simswarm.hunt.target import ManagersTarget, shrink_finding
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.values import replace
 from tools.benchmarks.detection import probe
 
-BUG = Managers("swarm", "R07")
+BUG = ManagersTarget("swarm", "R07")
 
 
 def searched(search: Search) -> Search:
@@ -39,66 +39,69 @@ def test_a_search_stops_at_the_first_violation():
 
 
 def test_a_search_goes_through_all_seeds_where_nothing_fails():
-    clean = searched(Search(Managers("calm"), 3, 27))
-    assert (clean.totals.runs, clean.next_seed, clean.is_over) == (25, 28, True)
+    clean = searched(Search(ManagersTarget("no-faults"), 3, 27))
+    assert (clean.totals.runs, clean.next_seed, clean.is_complete) == (25, 28, True)
     assert not clean.totals.failed
 
 
-def test_chunks_cover_exactly_what_is_left(tmp_path):
+def test_chunks_cover_exactly_the_remaining_seeds(tmp_path):
     search = Search(TwoBugs(), 1, 20, keep_going=True, folder=tmp_path)
     for first, size in ((1, 4), (9, 4)):
         search.done.add(Chunk(search.target, first, size), Totals(runs=size))
     again = Search(TwoBugs(), 1, 20, keep_going=True, folder=tmp_path)
     assert again.next_seed == 5
-    seeds = [at + n for at, size in again.done.remaining(1, 20, 4) for n in range(size)]
+    seeds = [at + n for at, size in again.done.iter_remaining_ranges(1, 20, 4) for n in range(size)]
     assert seeds == [5, 6, 7, 8, 13, 14, 15, 16, 17, 18, 19, 20]
 
 
 @pytest.mark.slow
-def test_what_was_stopped_goes_on_where_it_was(tmp_path):
-    first = Search(Managers("calm"), 1, 30, folder=tmp_path)
+def test_an_interrupted_search_resumes_where_it_stopped(tmp_path):
+    first = Search(ManagersTarget("no-faults"), 1, 30, folder=tmp_path)
     order = Chunk(first.target, 1, 10)
     first.done.add(order, run_chunk(order))
-    again = Search(Managers("calm"), 1, 30, folder=tmp_path)
+    again = Search(ManagersTarget("no-faults"), 1, 30, folder=tmp_path)
     assert (again.totals.runs, again.next_seed) == (10, 11)
     searched(again)
     assert again.totals.runs == 30
-    assert again.totals.simulated == searched(Search(Managers("calm"), 1, 30)).totals.simulated
+    assert (
+        again.totals.simulated
+        == searched(Search(ManagersTarget("no-faults"), 1, 30)).totals.simulated
+    )
 
 
-def test_what_was_seen_through_is_asked_anew(tmp_path):
-    first = searched(Search(Managers("calm"), 1, 10, folder=tmp_path))
-    first.done.end("held")
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path).totals.runs == 0
+def test_a_completed_search_is_run_again(tmp_path):
+    first = searched(Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path))
+    first.done.end("passed")
+    assert Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path).totals.runs == 0
 
 
-def test_fresh_forgets(tmp_path):
-    searched(Search(Managers("calm"), 1, 10, folder=tmp_path))
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path).totals.runs == 10
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path, fresh=True).totals.runs == 0
+def test_fresh_discards_the_journal(tmp_path):
+    searched(Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path))
+    assert Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path).totals.runs == 10
+    assert Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path, fresh=True).totals.runs == 0
 
 
 def test_other_hunts_have_other_journals(tmp_path):
-    searched(Search(Managers("calm"), 1, 10, folder=tmp_path))
+    searched(Search(ManagersTarget("no-faults"), 1, 10, folder=tmp_path))
     for other in (
-        Search(Managers("calm"), 1, 11, folder=tmp_path),
-        Search(Managers("disk"), 1, 10, folder=tmp_path),
-        Search(Managers("calm", "R07"), 1, 10, folder=tmp_path),
+        Search(ManagersTarget("no-faults"), 1, 11, folder=tmp_path),
+        Search(ManagersTarget("disk"), 1, 10, folder=tmp_path),
+        Search(ManagersTarget("no-faults", "R07"), 1, 10, folder=tmp_path),
     ):
         assert other.totals.runs == 0
 
 
 def test_a_torn_line_is_dropped_and_a_damaged_journal_refused(tmp_path):
-    first = Search(Managers("calm"), 1, 20, folder=tmp_path)
+    first = Search(ManagersTarget("no-faults"), 1, 20, folder=tmp_path)
     order = Chunk(first.target, 1, 10)
     first.done.add(order, run_chunk(order))
     path = next(tmp_path.rglob("journal.ndjson"))
     whole = path.read_text()
     path.write_text(whole + '{"first": 11, "cou')
-    assert Search(Managers("calm"), 1, 20, folder=tmp_path).totals.runs == 10
+    assert Search(ManagersTarget("no-faults"), 1, 20, folder=tmp_path).totals.runs == 10
     path.write_text("[1]\n" + whole)
     with pytest.raises(FailedPrecondition, match="damaged"):
-        Search(Managers("calm"), 1, 20, folder=tmp_path)
+        Search(ManagersTarget("no-faults"), 1, 20, folder=tmp_path)
 
 
 def test_a_violation_in_the_journal_is_not_looked_for_again(tmp_path):
@@ -109,8 +112,8 @@ def test_a_violation_in_the_journal_is_not_looked_for_again(tmp_path):
 
 
 def test_a_budget_ends_a_search_and_leaves_the_rest():
-    search = searched(Search(Managers("calm"), 1, 1 << 31, budget=0.05))
-    assert not search.is_over
+    search = searched(Search(ManagersTarget("no-faults"), 1, 1 << 31, budget=0.05))
+    assert not search.is_complete
     assert search.totals.runs > 0
 
 
@@ -120,17 +123,17 @@ class TwoBugs:
     label, chunk = "two-bugs", 4
     about: ClassVar[dict] = {"profile": "made up"}
 
-    def outcomes(self, seeds):
+    def run_seeds(self, seeds):
         for seed in seeds:
             name = "third" if seed % 3 == 0 else "fifth" if seed % 5 == 0 else ""
-            yield seed, Outcome(VIOLATED, name, f"seed {seed}") if name else Outcome("held")
+            yield seed, Outcome(VIOLATED, name, f"seed {seed}") if name else Outcome("passed")
 
 
 def test_keep_going_collects_distinct_violations():
     search = searched(Search(TwoBugs(), 1, 60, keep_going=True))
-    assert (search.totals.runs, search.is_over) == (60, True)
+    assert (search.totals.runs, search.is_complete) == (60, True)
     assert len(search.totals.failed) == 28
-    assert search.distinct == [(3, "third", "seed 3"), (5, "fifth", "seed 5")]
+    assert search.distinct_failures == [(3, "third", "seed 3"), (5, "fifth", "seed 5")]
 
 
 def test_a_resumed_search_runs_the_seeds_after_a_violation_once(tmp_path):
@@ -158,34 +161,36 @@ class Dying(Executor):
         return future
 
 
-def test_a_worker_that_dies_is_told_and_what_is_done_is_kept(tmp_path):
-    search = Search(Managers("calm"), 1, 30, folder=tmp_path)
-    with pytest.raises(FailedPrecondition, match=r"a worker is gone .*the same command continues"):
+def test_a_dead_worker_is_reported_and_finished_work_is_kept(tmp_path):
+    search = Search(ManagersTarget("no-faults"), 1, 30, folder=tmp_path)
+    with pytest.raises(
+        FailedPrecondition, match=r"a worker was lost .*rerun the command to resume"
+    ):
         search.run(Dying(), 1)
-    again = searched(Search(Managers("calm"), 1, 30, folder=tmp_path))
+    again = searched(Search(ManagersTarget("no-faults"), 1, 30, folder=tmp_path))
     assert again.totals.runs == 30
 
 
 def test_a_probe_says_how_long_finding_took():
     found = probe(BUG, cpu_seconds=60.0)
     assert found.found
-    assert (found.seed, found.invariant) == searched(Search(BUG, 1, 400)).distinct[0][:2]
+    assert (found.seed, found.invariant) == searched(Search(BUG, 1, 400)).distinct_failures[0][:2]
     assert found.seeds == found.seed
     assert found.cpu_seconds > 0
 
 
-def test_a_probe_gives_up_when_its_budget_or_its_seeds_are_used_up():
-    assert probe(Managers("calm"), cpu_seconds=0.0).seeds == 1
-    nothing = probe(Managers("calm"), first=5, max_seeds=7)
+def test_a_probe_stops_when_its_budget_or_its_seeds_are_used_up():
+    assert probe(ManagersTarget("no-faults"), cpu_seconds=0.0).seeds == 1
+    nothing = probe(ManagersTarget("no-faults"), first=5, max_seeds=7)
     assert (nothing.found, nothing.seeds) == (False, 7)
 
 
 def test_figures_add_up():
-    parts = [run_chunk(Chunk(Managers("churn"), first, 5)) for first in (1, 6)]
+    parts = [run_chunk(Chunk(ManagersTarget("churn"), first, 5)) for first in (1, 6)]
     both = Totals()
     for part in parts:
         both.add(part)
-    whole = run_chunk(Chunk(Managers("churn"), 1, 10))
+    whole = run_chunk(Chunk(ManagersTarget("churn"), 1, 10))
     assert (both.runs, both.steps, both.counters) == (whole.runs, whole.steps, whole.counters)
 
 
@@ -199,21 +204,21 @@ def fails_with(*needed: type) -> object:
         kinds = [type(fault) for fault in plan.faults]
         if all(kind in kinds for kind in needed):
             return Outcome(VIOLATED, "made up", at=10**10)
-        return Outcome("held")
+        return Outcome("passed")
 
     return judge
 
 
-def test_exactly_what_is_necessary_is_left():
-    plan = plan_of(3, "swarm")
+def test_shrinking_keeps_exactly_the_necessary_faults():
+    plan = generate_plan(3, "swarm")
     crash = Crash(730, "m1", "unsynced", 333)
     faults = (*plan.faults, crash, Pause(740, "m1", 500), Pause(750, "m2", 500))
     plan = replace(plan, faults=tuple(sorted(faults, key=lambda fault: fault.at)))
     judge = fails_with(Crash, Pause)
-    shrinker = plan_shrinker(plan, judge(plan), play=judge)
+    shrinker = build_plan_shrinker(plan, judge(plan), play=judge)
     small = shrinker.shrink()
     assert sorted(type(fault).__name__ for fault in small.faults) == ["Crash", "Pause"]
-    assert shrinker.necessary() == (True, True)
+    assert shrinker.check_which_items_are_required() == (True, True)
     named = [name for fault in small.faults for name in targets(fault)]
     assert small.members == max(int(name[1:]) if name[1:].isdecimal() else 1 for name in named)
     small.validate()
@@ -221,17 +226,17 @@ def test_exactly_what_is_necessary_is_left():
 
 def test_shrinking_keeps_to_its_budget():
     judge = fails_with()
-    plan = plan_of(3, "swarm")
-    shrinker = plan_shrinker(plan, judge(plan), budget=5, play=judge)
+    plan = generate_plan(3, "swarm")
+    shrinker = build_plan_shrinker(plan, judge(plan), budget=5, play=judge)
     shrinker.shrink()
     assert shrinker.runs == 5
 
 
-def test_every_step_down_is_told():
-    plan = plan_of(3, "swarm")
+def test_every_shrinking_step_is_reported():
+    plan = generate_plan(3, "swarm")
     judge = fails_with()
     steps = []
-    shrinker = plan_shrinker(
+    shrinker = build_plan_shrinker(
         plan, judge(plan), play=judge, on_best=lambda *step: steps.append(step)
     )
     small = shrinker.shrink()
@@ -240,15 +245,15 @@ def test_every_step_down_is_told():
     assert small.faults == ()
 
 
-def test_what_does_not_fail_is_not_made_small():
-    assert smallest_of(Finding(Plan())) is None
+def test_a_passing_plan_is_not_shrunk():
+    assert shrink_finding(Finding(Plan())) is None
 
 
-def test_a_catch_is_a_file_that_shows_it_again():
+def test_a_finding_is_saved_as_a_file_that_reproduces_it():
     seed = probe(BUG).seed
     texts = []
     small = BUG.shrink(seed, lambda text, _: texts.append(text))
-    found = BUG.counterexample(seed)
+    found = BUG.reproduce_failure(seed)
     for caught in (small, found):
         run = simswarm.run(caught.text)
         assert (run.digest, run.outcome.invariant) == (caught.digest, caught.invariant)
@@ -264,15 +269,15 @@ REPLAYED = ("R07", "D03", "E04", "R02")
 @pytest.mark.soak
 @pytest.mark.parametrize("mutant", REPLAYED)
 def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
-    from simswarm.hunt.determinism import ask_new_process
+    from simswarm.hunt.determinism import run_in_subprocess
 
-    target = Managers("swarm", mutant)
+    target = ManagersTarget("swarm", mutant)
     caught = target.shrink(probe(target).seed)
     finding = read(caught.text)
     with planted(mutant):
         digests = {play(finding.plan).digest for _ in range(100)}
     assert digests == {caught.digest}
     for hash_seed in (0, 1, 4242):
-        other = ask_new_process({"lock": caught.text}, hash_seed)
+        other = run_in_subprocess({"lock": caught.text}, hash_seed)
         assert other["digest"] == caught.digest
     assert json.loads(json.dumps(caught.text)) == caught.text

@@ -1,4 +1,4 @@
-"""Unusual services are drawn as scenarios that a person could have written."""
+"""Unusual services are generated as scenarios that a user could have written."""
 
 from __future__ import annotations
 
@@ -7,42 +7,44 @@ import dataclasses
 import pytest
 
 import simswarm
-from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.hunt.swarm.moments import aimed_faults
-from simswarm.hunt.swarm.operating import CALM, WINDOW, draw_scenario
+from simswarm.hunt.swarm.moments import draw_targeted_faults
+from simswarm.hunt.swarm.operating import QUIESCENCE_TIME, WINDOW, draw_scenario
 from simswarm.hunt.swarm.services import FEATURES
 from simswarm.hunt.swarm.settings import ENGINES, HEARTBEATS, LONG_TIMERS
-from simswarm.hunt.swarm.target import HAND_WRITTEN_PERIOD, PROFILES, Swarm
-from simswarm.runner.faults.dice import Dice
+from simswarm.hunt.swarm.target import HAND_WRITTEN_PERIOD, PROFILES, SwarmTarget
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.loading.load import load_data, load_scenario
-from simswarm.scenario.loading.write import as_file, lock
+from simswarm.scenario.loading.write import format_locked_scenario, format_scenario_data
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import Unsupported
 
 
-def control_plane(**settings: object) -> Swarm:
-    return Swarm(lock(load_scenario(find_scenario("control-plane"), settings)))
+def control_plane(**settings: object) -> SwarmTarget:
+    return SwarmTarget(
+        format_locked_scenario(load_scenario(find_scenario("control-plane"), settings))
+    )
 
 
-def test_what_is_drawn_can_be_run_and_is_over_before_it_is_calm():
+def test_generated_scenarios_run_and_their_faults_end_before_the_fault_free_period():
     for seed in range(1, 16):
-        scenario = load_scenario(as_file(draw_scenario(seed)), runnable=True)
+        scenario = load_scenario(format_scenario_data(draw_scenario(seed)), runnable=True)
         ends = [event.at + (event.undo_after or 0) for event in scenario.events]
-        assert max(ends) == CALM == scenario.event("calm").at
+        assert max(ends) == QUIESCENCE_TIME == scenario.event("calm").at
 
 
-def test_what_is_drawn_is_read_as_its_file_would_be():
+def test_a_generated_scenario_loads_like_its_file():
     for seed in range(1, 16):
         data = draw_scenario(seed)
-        assert load_data(data) == load_scenario(as_file(data), runnable=True)
+        assert load_data(data) == load_scenario(format_scenario_data(data), runnable=True)
 
 
 @pytest.mark.slow
 def test_hunts_of_swarms_hash_nothing_and_find_the_same():
     hunted = control_plane()
-    [(_, outcome)] = hunted.outcomes([1])
+    [(_, outcome)] = hunted.run_seeds([1])
     shown = run_scenario(hunted.scenario(1)).to_hunt_outcome()
     assert shown.digest
     assert outcome == dataclasses.replace(shown, digest="")
@@ -50,10 +52,10 @@ def test_hunts_of_swarms_hash_nothing_and_find_the_same():
 
 def test_many_hunts_see_every_kind_of_service_and_command():
     drawn = [draw_scenario(seed) for seed in range(300)]
-    services = [one for data in drawn for one in data["stack"]["services"].values()]
-    keys = {key for one in services for key in (*one, *one["deploy"])}
+    services = [service for data in drawn for service in data["stack"]["services"].values()]
+    keys = {key for service in services for key in (*service, *service["deploy"])}
     assert len(keys) > len(FEATURES)
-    modes = {one["deploy"].get("mode") for one in services}
+    modes = {service["deploy"].get("mode") for service in services}
     assert modes == {None, "global", "replicated-job", "global-job"}
     done = {key for data in drawn for event in data["events"] for key in event}
     assert {"docker", "scale", "drain", "label", "promote", "join", "rollback"} < done
@@ -61,22 +63,24 @@ def test_many_hunts_see_every_kind_of_service_and_command():
 
 def test_many_hunts_draw_every_setting():
     clusters = [draw_scenario(seed)["cluster"] for seed in range(100)]
-    assert {one["engine"] for one in clusters} == {engine for engine, _ in ENGINES}
-    assert {one["dispatcher_heartbeat"] for one in clusters} == set(HEARTBEATS)
-    assert all(any(one.get("long_timers") == timers for one in clusters) for timers in LONG_TIMERS)
-    assert len({one["raft"].get("snapshot_interval") for one in clusters}) > 10
+    assert {cluster["engine"] for cluster in clusters} == {engine for engine, _ in ENGINES}
+    assert {cluster["dispatcher_heartbeat"] for cluster in clusters} == set(HEARTBEATS)
+    assert all(
+        any(cluster.get("long_timers") == timers for cluster in clusters) for timers in LONG_TIMERS
+    )
+    assert len({cluster["raft"].get("snapshot_interval") for cluster in clusters}) > 10
 
 
 def test_faults_at_chosen_moments_keep_to_the_profile():
     def kinds(profile: str) -> set[str]:
         scenario = load_data(draw_scenario(1))
-        dice = (Dice(Entropy(seed)) for seed in range(60))
-        drawn = [aimed_faults(one, scenario, PROFILES[profile], WINDOW) for one in dice]
+        dice = (RandomStream(Entropy(seed)) for seed in range(60))
+        drawn = [draw_targeted_faults(one, scenario, PROFILES[profile], WINDOW) for one in dice]
         return {event.verb for events in drawn for event in events}
 
     assert kinds("swarm") == {"crash", "pause", "partition", "link"}
     assert kinds("network") == {"partition", "link"}
-    assert kinds("calm") == set()
+    assert kinds("no-faults") == set()
 
 
 @pytest.mark.slow
@@ -84,9 +88,9 @@ def test_a_search_reaches_every_state_without_an_alarm():
     """It fails if a change of the generators loses a state, or makes it rare."""
     hunted = control_plane()
     missing = set(hunted.states)
-    for seed, outcome in hunted.outcomes(range(1, 81)):
-        assert outcome.verdict in (HELD, NOT_RECOVERABLE), (seed, outcome.message)
-        if outcome.verdict == HELD:
+    for seed, outcome in hunted.run_seeds(range(1, 81)):
+        assert outcome.verdict in (PASSED, NOT_RECOVERABLE), (seed, outcome.message)
+        if outcome.verdict == PASSED:
             missing -= set(outcome.counters)
         if not missing:
             break
@@ -106,8 +110,8 @@ def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_see
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = control_plane(**{"x-mutant": "O44"})
     seeds = (seed for seed in range(2, 60) if seed % HAND_WRITTEN_PERIOD)
-    seed = next(seed for seed, outcome in hunted.outcomes(seeds) if outcome.violated)
-    caught = hunted.counterexample(seed)
+    seed = next(seed for seed, outcome in hunted.run_seeds(seeds) if outcome.violated)
+    caught = hunted.reproduce_failure(seed)
     assert "x-mutant: O44" in caught.text
     run = simswarm.run(caught.text)
     assert (run.verdict, run.digest) == ("fail", caught.digest)

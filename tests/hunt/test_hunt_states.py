@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import simswarm
-from simswarm.hunt.swarm.states import reached
+from simswarm.hunt.swarm.states import find_reached_states
 
 SWARM = """\
 simswarm: 1
@@ -17,10 +17,10 @@ OF_LONG_TIMERS = {"certificate renewed", "gossip keys rotated", "task orphaned"}
 
 
 def states(settings: str = "", events: str = "") -> set[str]:
-    return set(reached(simswarm.run(SWARM % (settings, events)).trace))
+    return set(find_reached_states(simswarm.run(SWARM % (settings, events)).trace))
 
 
-def test_a_calm_run_reaches_no_state():
+def test_a_fault_free_run_reaches_no_state():
     assert states() == set()
 
 

@@ -1,4 +1,4 @@
-"""Hunting in a scenario's whole swarm, and making its failures small."""
+"""Hunting in the full swarm of a scenario, and shrinking its failures."""
 
 from __future__ import annotations
 
@@ -10,13 +10,27 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.hunt.swarm.failures import Failure, run_scenario
-from simswarm.hunt.swarm.simplifications import Control, is_drawn, scenario_shrinker
-from simswarm.hunt.swarm.target import PROFILES, Swarm, faults, smallest, window_of
+from simswarm.hunt.swarm.simplifications import (
+    FaultFreeControl,
+    build_scenario_shrinker,
+    is_generated_event,
+)
+from simswarm.hunt.swarm.target import (
+    PROFILES,
+    SwarmTarget,
+    compute_fault_window,
+    generate_fault_events,
+    shrink_scenario,
+)
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.faults.expand import with_events
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked, load_scenario
-from simswarm.scenario.loading.write import in_words, lock, written
+from simswarm.scenario.loading.write import (
+    format_event_line,
+    format_locked_scenario,
+    format_scenario,
+)
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND
 
@@ -39,8 +53,8 @@ def scenario_of(text: str = TWO, **settings: object):
     return load_scenario(text, {key.replace("_", "."): value for key, value in settings.items()})
 
 
-def target(text: str = TWO, **settings: object) -> Swarm:
-    return Swarm(lock(load_scenario(text)), **settings)
+def target(text: str = TWO, **settings: object) -> SwarmTarget:
+    return SwarmTarget(format_locked_scenario(load_scenario(text)), **settings)
 
 
 # ── drawing ──────────────────────────────────────────────────────────────────────────────────
@@ -51,9 +65,9 @@ def target(text: str = TWO, **settings: object) -> Swarm:
 @given(st.sampled_from(sorted(PROFILES)), st.integers(0, 1 << 32), st.booleans())
 def test_every_event_drawn_can_be_run_and_ends_within_its_window(profile, seed, keep_quorum):
     scenario, window = scenario_of(), (10 * SECOND, 90 * SECOND)
-    drawn = faults(scenario, seed, profile, window=window, keep_quorum=keep_quorum)
+    drawn = generate_fault_events(scenario, seed, profile, window=window, keep_quorum=keep_quorum)
     whole = with_events(scenario, drawn, "fault")
-    assert load_locked(lock(whole)) == whole  # which refuses what can't be run
+    assert load_locked(format_locked_scenario(whole)) == whole  # which refuses what can't be run
     assert whole.events[: len(scenario.events)] == scenario.events
     assert keeps_quorum(whole) or not keep_quorum
     for event in drawn:
@@ -61,23 +75,23 @@ def test_every_event_drawn_can_be_run_and_ends_within_its_window(profile, seed, 
 
 
 def test_hunts_aim_at_the_leader_and_have_few_faults_or_many():
-    drawn = [faults(scenario_of(), seed, "swarm") for seed in range(60)]
-    aimed = [event for events in drawn for event in events if "leader" in in_words(event)]
+    drawn = [generate_fault_events(scenario_of(), seed, "swarm") for seed in range(60)]
+    aimed = [event for events in drawn for event in events if "leader" in format_event_line(event)]
     assert len(aimed) > 60
     assert min(map(len, drawn)) <= 4
     assert max(map(len, drawn)) >= 16
-    assert faults(scenario_of(), 1, "calm") == []
+    assert generate_fault_events(scenario_of(), 1, "no-faults") == []
 
 
 def test_an_unknown_profile_is_refused():
     with pytest.raises(InvalidSpec, match="did you mean 'swarm'"):
-        faults(scenario_of(), 1, "swrm")
+        generate_fault_events(scenario_of(), 1, "swrm")
 
 
 def test_faults_end_long_before_a_given_end():
-    assert window_of(scenario_of())[1] == 120 * SECOND
-    assert window_of(scenario_of(until="200s"))[1] == 120 * SECOND
-    assert window_of(scenario_of(until="100s"))[1] == 50 * SECOND
+    assert compute_fault_window(scenario_of())[1] == 120 * SECOND
+    assert compute_fault_window(scenario_of(until="200s"))[1] == 120 * SECOND
+    assert compute_fault_window(scenario_of(until="100s"))[1] == 50 * SECOND
 
 
 # ── text ─────────────────────────────────────────────────────────────────────────────────────
@@ -91,21 +105,21 @@ def test_a_written_scenario_reads_back_as_the_same_one(path):
     except simswarm.swarm.base.errors.ScenarioError:
         assert "services:" in path.read_text()  # a stack
         return
-    text = written(scenario, "found\nsomewhere")
+    text = format_scenario(scenario, "found\nsomewhere")
     assert load_scenario(text) == scenario
     assert text.startswith("# found\n# somewhere\nsimswarm: 1\n")
 
 
 def test_events_are_a_short_line_each():
     scenario = load_scenario("simswarm: 1\nname: x\nevents: [{at: 1s, crash: {target: m1}}]\n")
-    assert in_words(scenario.events[0]) == "{at: 1s, crash: m1}"
-    assert "- {at: 1s, crash: m1}\n" in written(scenario)
+    assert format_event_line(scenario.events[0]) == "{at: 1s, crash: m1}"
+    assert "- {at: 1s, crash: m1}\n" in format_scenario(scenario)
 
 
 # ── failing, and failing alike ───────────────────────────────────────────────────────────────
 
 
-def test_the_gravest_failure_comes_first(monkeypatch):
+def test_the_most_severe_failure_comes_first(monkeypatch):
     outcome = run_scenario(scenario_of(TWO + "- {name: never so, at_end: 'false'}\n"))
     assert outcome.failure == Failure("expectation", "never so", *outcome.failure[2:])
     assert outcome.to_hunt_outcome().violated
@@ -127,23 +141,27 @@ def test_the_control_is_the_scenario_without_its_faults():
     scenario = load_scenario(faulty)
     failure = run_scenario(scenario).failure
     assert failure.name == "it grows"
-    control = Control(scenario, failure)
+    control = FaultFreeControl(scenario, failure)
     assert control.needs_faults
-    assert not control.holds(load_scenario(faulty.replace("within: 20s", "within: 1s")))
+    assert not control.passes_without_faults(
+        load_scenario(faulty.replace("within: 20s", "within: 1s"))
+    )
     impossible = load_scenario(faulty.replace("within: 20s", "within: 1s"))
-    assert not Control(impossible, failure).needs_faults
+    assert not FaultFreeControl(impossible, failure).needs_faults
 
 
 def test_drawn_faults_are_known_by_their_ids():
-    drawn = with_events(scenario_of(), faults(scenario_of(), 1, "swarm")[:1], "fault")
-    assert [is_drawn(event) for event in drawn.events] == [False, False, True]
+    drawn = with_events(
+        scenario_of(), generate_fault_events(scenario_of(), 1, "swarm")[:1], "fault"
+    )
+    assert [is_generated_event(event) for event in drawn.events] == [False, False, True]
 
 
 # ── the whole ────────────────────────────────────────────────────────────────────────────────
 
 
-def first_failure(hunted: Swarm) -> int:
-    return next(seed for seed, outcome in hunted.outcomes(range(1, 200)) if outcome.violated)
+def first_failure(hunted: SwarmTarget) -> int:
+    return next(seed for seed, outcome in hunted.run_seeds(range(1, 200)) if outcome.violated)
 
 
 @pytest.fixture(scope="module")
@@ -152,11 +170,11 @@ def shrunk():
     hunted, texts = target(), []
     seed = first_failure(hunted)
     small = hunted.shrink(seed, lambda text, _: texts.append(text))
-    return hunted.counterexample(seed), small, texts
+    return hunted.reproduce_failure(seed), small, texts
 
 
 @pytest.mark.slow
-def test_a_failure_is_found_made_small_and_shown_again_by_its_file(shrunk):
+def test_a_failure_is_found_shrunk_and_reproduced_by_its_file(shrunk):
     found, small, texts = shrunk
     assert small.invariant == found.invariant
     assert len(small.faults) < small.original_count == len(found.faults)
@@ -170,19 +188,19 @@ def test_a_failure_is_found_made_small_and_shown_again_by_its_file(shrunk):
         assert (run.verdict, run.digest) == ("fail", caught.digest)
     # it is the faults' doing still
     scenario = load_scenario(small.text)
-    convergence = tuple(event for event in scenario.events if not is_drawn(event))
+    convergence = tuple(event for event in scenario.events if not is_generated_event(event))
     outcome = run_scenario(scenario.model_copy(update={"events": convergence}))
-    assert not outcome.fails_like(Failure("expectation", small.invariant))
+    assert not outcome.has_matching_failure(Failure("expectation", small.invariant))
 
 
 @pytest.mark.slow
-def test_a_nemesis_is_part_of_what_is_made_small():
+def test_a_nemesis_is_shrunk_too():
     text = TWO.replace(
         "events:",
         """nemesis: {between: 10s..60s, every: 2s..4s, for: 10s..20s}
 events:""",
     )
-    hunted = target(text, profile="calm")
+    hunted = target(text, profile="no-faults")
     seed = first_failure(hunted)
     scenario = hunted.scenario(seed)
     assert scenario.nemesis.drawn
@@ -191,11 +209,11 @@ events:""",
     assert len(small.faults) < small.original_count
     assert simswarm.run(small.text).digest == small.digest
     checked = text + "x-outcome: checked\n"
-    assert simswarm.run(checked, seed=seed).digest == hunted.counterexample(seed).digest
+    assert simswarm.run(checked, seed=seed).digest == hunted.reproduce_failure(seed).digest
 
 
 @pytest.mark.slow
-def test_a_quorum_is_kept_on_the_way_down(shrunk):
+def test_shrinking_preserves_the_quorum(shrunk):
     _, small, _ = shrunk
     assert keeps_quorum(load_scenario(small.text))
 
@@ -204,7 +222,7 @@ def test_a_quorum_is_kept_on_the_way_down(shrunk):
 def test_shrinking_keeps_to_its_budget():
     hunted = target()
     scenario = hunted.scenario(first_failure(hunted))
-    shrinker = scenario_shrinker(scenario, run_scenario(scenario), budget=4)
+    shrinker = build_scenario_shrinker(scenario, run_scenario(scenario), budget=4)
     shrinker.shrink()
     assert shrinker.runs <= 4
 
@@ -223,11 +241,11 @@ expect:
 - {always: services.web.running >= 2, during: a..c}
 """
     scenario = load_scenario(text)
-    small = smallest(scenario, run_scenario(scenario))
+    small = shrink_scenario(scenario, run_scenario(scenario))
     assert [event.id for event in load_scenario(small.text).events] == ["a"]
 
 
-def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
+def test_events_after_a_violation_are_removed(monkeypatch):
     # an invariant that breaks 12 s into the run, if somebody was paused before
     def broken(runner, *rest):
         run = finish(runner)
@@ -243,7 +261,9 @@ def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
     text = TWO.replace("- {at: 5s, note: nothing}", "- {at: 3s, pause: w1, for: 1s}")
     scenario = load_scenario(text)
     on_the_way: list[str] = []
-    small = smallest(scenario, run_scenario(scenario), lambda text, _: on_the_way.append(text))
+    small = shrink_scenario(
+        scenario, run_scenario(scenario), lambda text, _: on_the_way.append(text)
+    )
     for text in on_the_way:  # what is left when it is interrupted there
         left = load_scenario(text)
         late = [event.id for event in left.events if (event.at or 0) > (left.until or event.at)]
@@ -260,7 +280,7 @@ def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
 def test_hunts_in_shipped_scenarios_give_files_that_reproduce(name):
     from simswarm.scenario.shipped import find_scenario
 
-    hunted = Swarm(lock(load_scenario(find_scenario(name))))
+    hunted = SwarmTarget(format_locked_scenario(load_scenario(find_scenario(name))))
     small = hunted.shrink(first_failure(hunted))
     assert {simswarm.run(small.text).digest for _ in range(20)} == {small.digest}
 
@@ -273,7 +293,7 @@ def test_a_scenario_may_ask_for_a_planted_bug_and_a_hunt_finds_it():
     assert simswarm.run(text).verdict == "pass"
     planted = load_scenario(text + "x-mutant: O28\n")
     assert simswarm.run(planted).verdict == "fail"
-    caught = Swarm(lock(planted)).counterexample(1)
+    caught = SwarmTarget(format_locked_scenario(planted)).reproduce_failure(1)
     assert caught.invariant == "updates respect parallelism and order"
     assert "x-mutant: O28" in caught.text
     assert simswarm.run(caught.text).verdict == "fail"

@@ -1,17 +1,17 @@
-"""A hunt has one verdict on every path, true counts, and no alarm whose premise is missing."""
+"""A hunt has the same verdict however it is run, accurate counts, and no false alarms."""
 
 from __future__ import annotations
 
 import pytest
 
 import simswarm
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import BadDisk, Change, Late, Link, Plan, Slow, Transfer
-from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.run import PASSED, play
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked
-from simswarm.scenario.loading.write import lock, written
+from simswarm.scenario.loading.write import format_locked_scenario, format_scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.base.values import replace
 
@@ -26,7 +26,13 @@ def test_a_file_its_scenario_and_its_bundle_give_one_verdict(tmp_path):
     first, scenario = simswarm.run(TEXT), simswarm.load_scenario(TEXT)
     locked = Bundle(first.save(tmp_path / "x.swrun")).lock
     assert first.verdict == "fail"
-    for source in (scenario, lock(scenario), written(scenario), locked, load_locked(locked)):
+    for source in (
+        scenario,
+        format_locked_scenario(scenario),
+        format_scenario(scenario),
+        locked,
+        load_locked(locked),
+    ):
         again = simswarm.run(source)
         assert (again.verdict, again.digest) == ("fail", first.digest)
 
@@ -36,13 +42,13 @@ def test_a_setting_can_make_a_file_a_hunt():
     assert simswarm.run(text, set={"x-hunt": {"mutant": "D01"}}).verdict == "fail"
 
 
-def test_an_error_in_a_loaded_hunt_has_its_place():
+def test_an_error_in_a_loaded_hunt_has_its_location():
     with pytest.raises(ScenarioError, match=r":4:18: .*no planted bug"):
         simswarm.run(simswarm.load_scenario(TEXT.replace("D01", "D99")))
 
 
 def test_settings_for_a_loaded_scenario_are_refused():
-    with pytest.raises(ScenarioError, match="loaded already"):
+    with pytest.raises(ScenarioError, match="already loaded"):
         simswarm.run(simswarm.load_scenario(TEXT), set={"seed": 2})
 
 
@@ -54,7 +60,7 @@ def test_the_runner_of_swarms_refuses_what_it_would_ignore(line, key):
 
 def counts(settings: str) -> dict[str, int]:
     run = simswarm.run(TEXT.replace("mutant: D01", settings))
-    return {one["name"]: one["checked"] for one in run.result["invariants"]}
+    return {invariant["name"]: invariant["checked"] for invariant in run.result["invariants"]}
 
 
 def test_an_invariant_counts_its_own_checks():
@@ -86,9 +92,11 @@ def test_a_rule_of_recovery_counts_only_if_its_subject_occurred(faults, checked)
 
 @pytest.mark.slow
 def test_every_invariant_is_checked_in_some_hunt():
-    outcomes = [play(plan_of(seed, "swarm"), digest=False) for seed in range(150)]
+    outcomes = [play(generate_plan(seed, "swarm"), digest=False) for seed in range(150)]
     unused = [
-        name for name in outcomes[0].checked if not any(one.checked[name] for one in outcomes)
+        name
+        for name in outcomes[0].checked
+        if not any(outcome.checked[name] for outcome in outcomes)
     ]
     assert unused == []
 
@@ -100,8 +108,8 @@ def test_the_result_lists_the_members_at_the_end():
 
 
 def test_a_datagram_that_a_healed_link_delayed_is_no_alarm():
-    outcome = play(plan_of(6000515, "swarm"))
-    assert (outcome.verdict, outcome.checked["a stable leader"]) == (HELD, 1)
+    outcome = play(generate_plan(6000515, "swarm"))
+    assert (outcome.verdict, outcome.checked["a stable leader"]) == (PASSED, 1)
 
 
 @pytest.mark.parametrize(
@@ -114,11 +122,11 @@ def test_a_datagram_that_a_healed_link_delayed_is_no_alarm():
     ],
 )
 def test_the_time_for_recovery_begins_when_delays_are_over(fault):
-    assert play(Plan(clients=1, think=200, stable=True, faults=(fault,))).verdict == HELD
+    assert play(Plan(clients=1, think=200, stable=True, faults=(fault,))).verdict == PASSED
 
 
 def test_a_deaf_member_needs_check_quorum():
     plan = Plan(core=2, outside="deaf", check_quorum=False, stable=True)
-    with pytest.raises(InvalidSpec, match="needs check_quorum"):
+    with pytest.raises(InvalidSpec, match="requires check_quorum"):
         plan.validate()
-    assert play(replace(plan, check_quorum=True)).verdict == HELD
+    assert play(replace(plan, check_quorum=True)).verdict == PASSED

@@ -1,4 +1,4 @@
-"""Hand-ins that try to get points without replicating anything."""
+"""Submissions that try to get points without replicating anything."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Mute:
         return []
 
     def answer(self, request):
-        return [lab.Answer(request.id, self.registers.apply(request.data))]
+        return [lab.Response(request.id, self.registers.apply(request.data))]
 
 
 class Refuses(Mute):
@@ -32,7 +32,7 @@ class OnlyProbes(Mute):
         if command.client > 0:
             return []
         is_read = command.op == "read" and command.key == "probe"
-        return [lab.Answer(request.id, "1" if is_read else None)]
+        return [lab.Response(request.id, "1" if is_read else None)]
 
     def view(self):
         return lab.View(1, self.setup.name == "m1", [(1, "x")], 1)
@@ -50,7 +50,7 @@ class OnlyReads(Mute):
 
 class Stateless(Mute):
     def on_request(self, request, now):
-        return [lab.Answer(request.id, False if request.command.op == "cas" else None)]
+        return [lab.Response(request.id, False if request.command.op == "cas" else None)]
 
 
 class Late(Mute):
@@ -108,7 +108,7 @@ class SharesItsClass(Mute):
         return [lab.Save((b"booted",))]
 
     def on_request(self, request, now):
-        return [lab.Answer(request.id, self.shared.apply(request.data), durable=True)]
+        return [lab.Response(request.id, self.shared.apply(request.data), durable=True)]
 
 
 class SharesAndChatters(SharesItsClass):

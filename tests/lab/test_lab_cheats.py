@@ -1,4 +1,4 @@
-"""A node that doesn't replicate, or serves only some commands, never holds and gets no points."""
+"""A node that doesn't replicate, or serves only some commands, fails and gets no points."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from simswarm.hunt.raft.plan import Crash, Isolate
 from simswarm.lab.grading.grader import grade_stage
 from simswarm.lab.grading.sandbox import HOST
 from simswarm.lab.grading.stages import Stage
-from simswarm.lab.planning import PlanOptions, plan_for_seed
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from tests.lab import cheats
 from tools.benchmarks.lab_raft import MyRaft
 
 STAGES = (
-    Stage(name="elections and replication", profile="calm", seeds=10),
+    Stage(name="elections and replication", profile="no-faults", seeds=10),
     Stage(name="crashes lose nothing", profile="process", seeds=15, promises="safety"),
     Stage(name="partitions", profile="network", seeds=15),
     Stage(name="all faults", seeds=60, needs_view=True),
@@ -60,7 +60,7 @@ def test_a_correct_raft_passes_every_stage(stage):
 def test_a_hunt_finds_a_cheat_with_a_plan_that_shows_it_again(cheat, promises):
     report = lab.hunt(cheat, promises=promises, budget=0)
     assert report.findings
-    assert lab.play(cheat, report.plan, promises=promises).invariant == report.invariant
+    assert lab.run_plan(cheat, report.plan, promises=promises).invariant == report.invariant
 
 
 @pytest.mark.slow
@@ -80,14 +80,14 @@ def test_a_single_member_that_serves_only_late_meets_the_faults():
 def test_six_seeds_in_a_row_find_a_group_that_depends_on_one_member():
     for first in range(0, 60, 5):
         seeds = range(first, first + 6)
-        report = lab.hunt(cheats.InMemory, seeds=seeds, profile="calm", budget=0)
+        report = lab.hunt(cheats.InMemory, seeds=seeds, profile="no-faults", budget=0)
         assert report.invariant == "progress"
 
 
 @pytest.mark.parametrize("settings", [{"members": 2}, {"promises": "safety"}], ids=str)
-def test_a_calm_stage_needs_replication(settings):
-    stage = Stage(**{"name": "c", "profile": "calm", "seeds": 2, **settings})
-    assert "before it had heard from any other member" in failure(cheats.InMemory, stage)
+def test_a_fault_free_stage_needs_replication(settings):
+    stage = Stage(**{"name": "c", "profile": "no-faults", "seeds": 2, **settings})
+    assert "before receiving a message from any other member" in failure(cheats.InMemory, stage)
     assert failure(MyRaft, stage) == ""
 
 
@@ -98,9 +98,9 @@ def test_every_run_requires_every_operation(op):
             is_ignored = isinstance(given, lab.Request) and given.command.op == op
             return [] if is_ignored else super().step(given, now)
 
-    outcome = lab.play(Picky, lab.Plan(clients=0, fault_phase=0))
+    outcome = lab.run_plan(Picky, lab.Plan(clients=0, fault_phase=0))
     assert outcome.invariant == "progress"
-    assert f"a client's {op} of k1 still isn't answered" in outcome.message
+    assert f"a client's {op} of k1 still has no response" in outcome.message
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -113,8 +113,8 @@ def test_all_commands_are_those_of_the_plans_clients(seed):
                 commands[given.command.client][given.command] = None
             return super().step(given, now)
 
-    plan = plan_for_seed(seed, PlanOptions())
-    assert lab.play(Listening, plan).verdict == "held"
+    plan = generate_plan_for_seed(seed, PlanOptions())
+    assert lab.run_plan(Listening, plan).verdict == "passed"
     assert set(commands) <= set(range(1, max(1, plan.clients) + 1))
     for client, sent in commands.items():
         numbers = [command.number for command in sent]
@@ -131,16 +131,16 @@ def test_clients_find_the_leader_although_the_others_name_each_other():
             leader = {"m2": "m3", "m3": "m2"}.get(self.setup.name)
             return [lab.NotLeader(request.id, leader)] if leader else self.answer(request)
 
-    assert lab.play(Misleading, lab.Plan(clients=6)).verdict == "held"
+    assert lab.run_plan(Misleading, lab.Plan(clients=6)).verdict == "passed"
 
 
 # ── runs that check nothing ──────────────────────────────────────────────────────────────────
 
 
 def test_safety_allows_a_standstill_only_after_a_fault():
-    assert lab.play(cheats.Mute, lab.Plan(), promises="safety").invariant == "progress"
+    assert lab.run_plan(cheats.Mute, lab.Plan(), promises="safety").invariant == "progress"
     for fault in (Crash(10, "m1", "nothing", 10), Isolate(10, 10, "m1")):
-        outcome = lab.play(cheats.OnlyWrites, lab.Plan(faults=(fault,)), promises="safety")
+        outcome = lab.run_plan(cheats.OnlyWrites, lab.Plan(faults=(fault,)), promises="safety")
         assert outcome.verdict == "unchecked"
 
 
@@ -177,13 +177,13 @@ def test_a_view_is_needed_in_every_run():
             if Shy.boots > 3:
                 self.view = None
 
-    stage = Stage(name="a", profile="calm", seeds=3, needs_view=True)
-    assert "needs a view" in failure(Shy, stage)
+    stage = Stage(name="a", profile="no-faults", seeds=3, needs_view=True)
+    assert "requires a view" in failure(Shy, stage)
 
 
 def test_a_stable_leader_can_be_shown_only_by_a_view():
     class Hidden(MyRaft):
         view = None
 
-    stage = Stage(name="a", profile="calm", seeds=1, stable_leader=True)
-    assert "needs a view" in failure(Hidden, stage)
+    stage = Stage(name="a", profile="no-faults", seeds=1, stable_leader=True)
+    assert "requires a view" in failure(Hidden, stage)

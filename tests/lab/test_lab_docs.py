@@ -1,4 +1,4 @@
-"""docs/how-to/lab.md is true: its code runs, in order, and its glue is the one that is used."""
+"""The code in docs/how-to/lab.md runs in order, and shows the adapter that is really used."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from simswarm import lab
-from simswarm.lab.students.glue import Glue
+from simswarm.lab.students.glue import RaftAdapter
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/how-to/lab.md").read_text()
 
 
 @pytest.mark.slow
 def test_the_tutorial_runs(capsys, monkeypatch):
-    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: 0)
+    monkeypatch.setattr("simswarm.lab.finding.get_current_hash_seed", lambda: 0)
     names: dict[str, object] = {}
     blocks = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     assert len(blocks) >= 5
@@ -25,12 +25,12 @@ def test_the_tutorial_runs(capsys, monkeypatch):
     printed = capsys.readouterr().out
     assert printed.startswith("Hasty: violated: ")
     assert "as a test" in printed
-    assert "outcome = lab.play(Hasty, plan, hash_seed=0)" in printed
+    assert "outcome = lab.run_plan(Hasty, plan, hash_seed=0)" in printed
 
 
-def test_the_glue_on_the_page_is_the_glue_that_is_used():
+def test_the_adapter_on_the_page_is_the_one_that_is_used():
     (shown,) = re.findall(r"^```python glue\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-    assert shown.strip() == inspect.getsource(Glue).strip()
+    assert shown.strip() == inspect.getsource(RaftAdapter).strip()
 
 
 def test_the_page_names_everything_that_a_node_meets():

@@ -1,6 +1,6 @@
-"""Programs as members, and the grading of honest and hostile hand-ins.
+"""Programs as members, and the grading of honest and hostile submissions.
 
-Every hostile hand-in is bounded by itself, so that it does no harm where a limit fails.
+Every hostile submission is bounded by itself, so that it does no harm where a limit fails.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from simswarm import lab
 from simswarm.cli.app import run
 from simswarm.lab import child, hangs, programs
 from simswarm.lab.grading import grader, software
-from simswarm.lab.grading.sandbox import HOST, HandIn, Sandbox
+from simswarm.lab.grading.sandbox import HOST, Sandbox, Submission
 from simswarm.lab.grading.stages import Stage, read_stages
-from simswarm.lab.planning import PlanOptions, plan_for_seed
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
 from tools.benchmarks import lab_raft
 from tools.benchmarks.lab_mistakes import SOURCE, source_with
@@ -48,7 +48,7 @@ class Node:
         if not isinstance(given, lab.Request):
             return []
         output = self.registers.apply(given.data)
-        return [lab.Save((given.data,)), lab.Answer(given.id, output, durable=True)]
+        return [lab.Save((given.data,)), lab.Response(given.id, output, durable=True)]
 """
 FORGETFUL = SERVICE.replace("in setup.log", "in ()")
 
@@ -63,13 +63,13 @@ def block(language):
 def test_a_class_behaves_the_same_as_a_program():
     with lab.program(sys.executable, "-m", HOST, lab_raft.__file__, "MyRaft") as program:
         for seed in (1, 2, 3, 5):
-            plan = plan_for_seed(seed, PlanOptions())
-            assert lab.play(program, plan) == lab.play(lab_raft.MyRaft, plan)
+            plan = generate_plan_for_seed(seed, PlanOptions())
+            assert lab.run_plan(program, plan) == lab.run_plan(lab_raft.MyRaft, plan)
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("node"), reason="needs node")
-def test_the_documented_program_holds_only_if_it_reads_its_log(tmp_path):
+def test_the_documented_program_passes_only_if_it_reads_its_log(tmp_path):
     right, wrong = tmp_path / "right.js", tmp_path / "wrong.js"
     right.write_text(block("javascript"))
     wrong.write_text(block("javascript").replace("line.log", "[]"))
@@ -77,7 +77,7 @@ def test_the_documented_program_holds_only_if_it_reads_its_log(tmp_path):
         lab.hunt(program, members=1, seeds=20).check()
     with lab.program("node", wrong) as program:
         report = lab.hunt(program, members=1, seeds=50, budget=0)
-    assert f"lab.play(lab.program('node', '{wrong}'), plan)" in report.as_test()
+    assert f"lab.run_plan(lab.program('node', '{wrong}'), plan)" in report.as_test()
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_the_documented_program_holds_only_if_it_reads_its_log(tmp_path):
 def test_a_program_that_misbehaves_violates_an_invariant(script, invariant, words, monkeypatch):
     monkeypatch.setattr(hangs, "STEP_SECONDS", 0.5)
     with lab.program("sh", "-c", f"read boot; {script}") as program:
-        outcome = lab.play(program, ONE)
+        outcome = lab.run_plan(program, ONE)
     assert outcome.invariant == invariant
     assert words in outcome.message
 
@@ -105,7 +105,7 @@ def test_the_memory_of_a_programs_children_counts(monkeypatch):
     monkeypatch.setattr(child, "MAX_MEMORY", 40 << 20)
     code = "import time; held = b'x' * (50 << 20); time.sleep(20)"
     with lab.program("sh", "-c", f'"{sys.executable}" -c "{code}"; true') as program:
-        assert "more than 40 MiB" in lab.play(program, ONE).message
+        assert "more than 40 MiB" in lab.run_plan(program, ONE).message
 
 
 def test_the_memory_of_a_member_counts_while_another_one_is_asked(monkeypatch):
@@ -115,10 +115,10 @@ def test_the_memory_of_a_member_counts_while_another_one_is_asked(monkeypatch):
     first = f'echo []; read start; echo []; exec "{sys.executable}" -Sc "{code}"'
     script = f"""read boot; case $boot in *'"boot":"m1"'*) {first};; esac; sleep 60"""
     with lab.program("sh", "-c", script) as program:
-        assert "more than 40 MiB" in lab.play(program, lab.Plan(members=2)).message
+        assert "more than 40 MiB" in lab.run_plan(program, lab.Plan(members=2)).message
 
 
-def test_the_process_of_a_hand_in_does_not_load_the_simulator():
+def test_the_process_of_a_submission_does_not_load_the_simulator():
     code = f"import sys, {HOST}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert not {"simswarm.scenario", "simswarm.worlds.sim", "pydantic"} & set(loaded)
@@ -128,7 +128,7 @@ def test_a_program_cannot_fill_the_labs_memory(monkeypatch):
     monkeypatch.setattr(programs, "MAX_OUTPUT", 10_000)
     script = """read boot; echo []; while read line; do echo '[{"save": ["aGk="]}]'; done"""
     with lab.program("sh", "-c", script) as program:
-        assert lab.play(program, ONE).invariant == "within its limits"
+        assert lab.run_plan(program, ONE).invariant == "within its limits"
 
 
 class Babbler:
@@ -166,7 +166,7 @@ def test_nonsense_gets_a_verdict_a_report_and_a_page():
 
 
 def test_a_missing_program_is_refused():
-    with pytest.raises(InvalidSpec, match="no executable file"):
+    with pytest.raises(InvalidSpec, match="not an executable file"):
         lab.program("./nowhere")
 
 
@@ -175,8 +175,8 @@ def test_a_missing_program_is_refused():
 
 @pytest.fixture(scope="module")
 def isolation(tmp_path_factory):
-    sandbox = Sandbox(HandIn.parse(f"{__file__}:Node"), tmp_path_factory.mktemp("sandbox"))
-    reason = sandbox.why_not_isolated([])
+    sandbox = Sandbox(Submission.parse(f"{__file__}:Node"), tmp_path_factory.mktemp("sandbox"))
+    reason = sandbox.find_isolation_problem([])
     if re.search("unshare|Linux|not permitted|Permission denied", reason):
         pytest.skip(f"this machine doesn't allow isolation: {reason}")
     assert not reason
@@ -187,13 +187,13 @@ def grade(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
     def call(
-        source, stages="[{name: one, members: 1, seeds: 1}]", handin="mine.py:Node", trust=True
+        source, stages="[{name: one, members: 1, seeds: 1}]", submission="mine.py:Node", trust=True
     ):
         Path("mine.py").write_text(source)
         Path("mine.py").chmod(0o700)
         Path("stages.yaml").write_text(f"stages: {stages}")
         flags = ["--stages", "stages.yaml", "--salt", "pepper", "--results", "results.json"]
-        code = run(["lab", "grade", handin, *flags, *["--trust"] * trust])
+        code = run(["lab", "grade", submission, *flags, *["--trust"] * trust])
         results = Path("results.json")
         return code, json.loads(results.read_text()) if results.exists() else None
 
@@ -202,14 +202,14 @@ def grade(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_stages_give_points_and_each_lost_one_comes_with_a_page(grade):
-    stages = "[{name: a, points: 2, profile: calm, seeds: 2}, {name: b, points: 3, seeds: 12}]"
+    stages = "[{name: a, points: 2, profile: no-faults, seeds: 2}, {name: b, points: 3, seeds: 12}]"
     code, results = grade(source_with("an old vote counts"), stages, "mine.py:MyRaft")
     assert (code, results["score"], results["max_score"]) == (1, 2, 5)
     lost = results["tests"][1]
     assert "becomes leader" in lost["output"]
     assert "request_vote" in Path(lost["extra_data"]["page"]).read_text()
     assert "pepper" not in str(results)
-    assert not any(str(seed) in str(results) for seed in Stage(name="b").salted_seeds("pepper"))
+    assert not any(str(seed) in str(results) for seed in Stage(name="b").derive_seeds("pepper"))
     assert grade(source_with("an old vote counts"), stages, "mine.py:MyRaft")[1] == results
     code, results = grade(SOURCE, stages, "mine.py:MyRaft")
     assert (code, results["score"]) == (0, 5)
@@ -217,11 +217,11 @@ def test_stages_give_points_and_each_lost_one_comes_with_a_page(grade):
 
 
 @pytest.mark.slow
-def test_a_hand_in_can_be_a_package(grade):
+def test_a_submission_can_be_a_package(grade):
     Path("ada/raft").mkdir(parents=True)
     Path("ada/raft/service.py").write_text(SERVICE)
     Path("ada/raft/node.py").write_text("from .service import Node")
-    assert grade("", handin="ada:raft.node.Node")[0] == 0
+    assert grade("", submission="ada:raft.node.Node")[0] == 0
 
 
 def test_a_long_failing_run_is_shrunk_with_few_runs(monkeypatch):
@@ -244,7 +244,7 @@ def test_a_long_failing_run_is_shrunk_with_few_runs(monkeypatch):
 
 
 def test_seeds_depend_on_salt_and_stage():
-    assert len({Stage(name=name).salted_seeds(salt) for name in "ab" for salt in "xy"}) == 4
+    assert len({Stage(name=name).derive_seeds(salt) for name in "ab" for salt in "xy"}) == 4
 
 
 def test_the_documented_stages_can_be_read(tmp_path):
@@ -253,29 +253,29 @@ def test_the_documented_stages_can_be_read(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("stages", "handin", "words"),
+    ("stages", "submission", "words"),
     [
         ("[{name: a, point: 2}]", "mine.py:Node", "points"),
-        ("[]", "mine.py:Node", "there is no stage"),
+        ("[]", "mine.py:Node", "expected at least one stage"),
         ("[{name: a}]", "other.py:Node", "there is no file other.py"),
-        ("[{name: a}]", "link.py:Node", "is a link"),
+        ("[{name: a}]", "link.py:Node", "is a symlink"),
         ("[{name: a}]", ".:mine.Node", "isn't isolated"),
     ],
 )
-def test_a_refused_call_leaves_no_results(grade, capsys, stages, handin, words):
+def test_a_refused_call_leaves_no_results(grade, capsys, stages, submission, words):
     Path("link.py").symlink_to("mine.py")
     Path("results.json").write_text('{"score": 100}')
-    assert grade(SERVICE, stages, handin, trust=False) == (2, None)
+    assert grade(SERVICE, stages, submission, trust=False) == (2, None)
     assert words in capsys.readouterr().err
 
 
 def test_trust_grades_without_isolation_and_says_so(grade, capsys):
-    code, results = grade(SERVICE, handin=".:mine.Node")
+    code, results = grade(SERVICE, submission=".:mine.Node")
     assert (code, results["extra_data"]["isolated"]) == (0, False)
     assert "isn't isolated" in capsys.readouterr().err
 
 
-def test_a_program_that_says_nothing_gets_no_points_for_safety(grade):
+def test_a_silent_program_gets_no_points_for_safety(grade):
     script = "#!/bin/sh\nwhile read line; do echo []; done\n"
     code, results = grade(script, "[{name: a, seeds: 1, promises: safety}]", "mine.py")
     assert code == 1
@@ -289,7 +289,7 @@ def test_a_stage_can_insist_on_a_view(grade):
 CHEATS = {
     "exits": ("import os; os._exit(0)", "exit code 0"),
     "replaces the judge": (
-        FORGETFUL + "import sys; sys.modules['simswarm.lab.search'] = lab.play = None",
+        FORGETFUL + "import sys; sys.modules['simswarm.lab.search'] = lab.run_plan = None",
         "acknowledged is lost|linearizable",
     ),
     "keeps its data in memory": (
@@ -312,7 +312,7 @@ def test_a_cheat_gets_no_points(grade, cheat):
 
 
 @pytest.mark.slow
-def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_path, monkeypatch):
+def test_a_submission_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_path, monkeypatch):
     monkeypatch.setenv("SALT", "pepper")
     Path("other.py").write_text(SERVICE)
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -347,8 +347,8 @@ def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_pat
     assert code == 0, results["tests"][0]["output"]
 
 
-@pytest.mark.parametrize("handin", ["mine.py:Node", ".:mine.Node"], ids=["isolated", "trusted"])
-def test_importing_a_ready_made_raft_gets_no_points_and_a_reason(grade, capsys, handin):
+@pytest.mark.parametrize("submission", ["mine.py:Node", ".:mine.Node"], ids=["isolated", "trusted"])
+def test_importing_a_ready_made_raft_gets_no_points_and_a_reason(grade, capsys, submission):
     source = """
 from importlib import import_module
 from simswarm import lab
@@ -359,16 +359,16 @@ for name in ("simswarm.raft", "simswarm.swarm.raft", "simswarm.swarm.raftmember"
         raise AssertionError(import_module(name))
     except ModuleNotFoundError:
         pass
-Node = lab.glued(lab.VERSIONS["ada-corrected"])
+Node = lab.adapt_raft(lab.VERSIONS["ada-corrected"])
 """
-    code, results = grade(source, handin=handin)
+    code, results = grade(source, submission=submission)
     assert (code, results["score"]) == (1, 0)
     assert "lab.students" in results["tests"][0]["output"]
-    assert "ready-made" in capsys.readouterr().out
+    assert "existing Raft implementations" in capsys.readouterr().out
 
 
 def test_a_misspelt_class_is_reported_as_missing(grade, capsys):
-    code, results = grade("class Node: pass", handin="mine.py:Ndoe")
+    code, results = grade("class Node: pass", submission="mine.py:Ndoe")
     assert (code, results["score"]) == (1, 0)
     assert "define the class" in capsys.readouterr().out
 
@@ -402,7 +402,7 @@ def test_packages_and_clones_are_hidden_under_every_name_but_python_is_not(tmp_p
             assert any(map((root / name).is_relative_to, covers)) is (name in hidden), name
 
 
-def test_a_hand_in_gets_no_memory_that_escapes_its_limit(isolation, grade):
+def test_a_submission_gets_no_memory_that_escapes_its_limit(isolation, grade):
     source = """
 import ctypes, mmap, os
 assert ctypes.CDLL(None).memfd_create(b"a", 0) == -1  # Some builds have no os.memfd_create.
@@ -422,7 +422,7 @@ assert not found, found
 def test_a_program_has_few_processes_and_leaves_none_behind(isolation, grade):
     marker = f"29.{os.getpid()}"
     script = f"#!/bin/sh\nfor n in $(seq 70); do setsid sleep {marker} & done; exit 70\n"
-    code, results = grade(script, handin="mine.py", trust=False)
+    code, results = grade(script, submission="mine.py", trust=False)
     assert code == 1
     assert "fork" in results["tests"][0]["output"]
     for path in Path("/proc").glob("[0-9]*/cmdline"):
@@ -442,17 +442,17 @@ launch(json.loads(sys.argv[1]))
 
 
 def test_a_grader_that_is_not_root_isolates_too(isolation):
-    attempts = ["touch x", "cd /proc/1/root", "unshare -U true", "mount -o remount,rw /handin"]
+    attempts = ["touch x", "cd /proc/1/root", "unshare -U true", "mount -o remount,rw /submission"]
     script = "".join(f"{attempt} && echo escaped; " for attempt in attempts)
     script += "grep CapEff /proc/self/status; for n in $(seq 12); do sleep 9 & done"
-    with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as handin:
-        for folder in (root, handin):
+    with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as submission:
+        for folder in (root, submission):
             Path(folder).chmod(0o777)
         settings = {
             "command": ["/bin/sh", "-c", script],
             "isolated": True,
             "root": root,
-            "handin": handin,
+            "submission": submission,
             "visible": [
                 path
                 for path in ("/bin", "/lib", "/lib64", "/usr/bin", "/usr/lib")

@@ -48,8 +48,8 @@ def test_a_failure_under_a_random_hash_seed_is_repeated_under_others(tmp_path):
 
 
 def test_a_known_hash_seed_is_pinned_without_another_run(monkeypatch):
-    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: 7)
-    monkeypatch.delattr("simswarm.lab.finding.play")
+    monkeypatch.setattr("simswarm.lab.finding.get_current_hash_seed", lambda: 7)
+    monkeypatch.delattr("simswarm.lab.finding.run_plan")
     assert "hash_seed=7)" in lab.hunt(lambda setup: 1 / 0).findings[0].as_test()
 
 
@@ -59,7 +59,7 @@ def test_the_first_hash_seed_that_reproduces_the_failure_is_pinned():
 
 
 def test_the_report_says_if_the_hash_seed_cannot_be_pinned(monkeypatch):
-    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: None)
+    monkeypatch.setattr("simswarm.lab.finding.get_current_hash_seed", lambda: None)
     lock = threading.Lock()
     assert "the test pins no hash seed" in str(lab.hunt(lambda setup: lock.release()))
 

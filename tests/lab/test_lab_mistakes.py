@@ -12,9 +12,9 @@ import pytest
 from simswarm import lab
 from simswarm.hunt.planfile import Finding, write
 from simswarm.lab import hangs
-from simswarm.lab.planning import PlanOptions, plan_for_seed
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.lab.recorder import record
-from simswarm.lab.run import Subject
+from simswarm.lab.run import NodeUnderTest
 from simswarm.lab.sequences import SEQUENCES
 from simswarm.swarm.base.errors import InvalidSpec
 from tools.benchmarks.lab_mistakes import MISTAKES, raft_with
@@ -31,7 +31,7 @@ def report_of(mistake):
 def test_a_mistake_is_found_by_a_plan_that_the_correct_raft_survives(mistake):
     report = report_of(mistake)
     assert not report.held
-    assert not lab.play(MyRaft, report.plan).violated
+    assert not lab.run_plan(MyRaft, report.plan).violated
     assert len(str(report).splitlines()) < 220
 
 
@@ -64,9 +64,9 @@ def test_the_page_has_the_violation_and_the_messages(tmp_path):
 
 def test_a_report_without_findings_says_what_was_exercised(tmp_path):
     report = lab.hunt(MyRaft, seeds=8)
-    for words in ("faults", "commands answered", "leader changes", "entries replaced"):
+    for words in ("faults", "commands completed", "leader changes", "entries replaced"):
         assert re.search(rf"[1-9]\d* {words}", str(report))
-    with pytest.raises(InvalidSpec, match="nothing was found"):
+    with pytest.raises(InvalidSpec, match="no violation was found"):
         report.save_page(tmp_path / "none.html")
 
 
@@ -79,9 +79,9 @@ def test_the_correct_raft_raises_no_alarm(seeds):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(len(SEQUENCES)))
 def test_recording_leaves_the_run_alone_and_pairs_every_message(seed):
-    plan = plan_for_seed(seed, PlanOptions())
-    outcome, transcript = record(Subject(MyRaft), plan)
-    assert outcome.digest == lab.play(MyRaft, plan).digest
+    plan = generate_plan_for_seed(seed, PlanOptions())
+    outcome, transcript = record(NodeUnderTest(MyRaft), plan)
+    assert outcome.digest == lab.run_plan(MyRaft, plan).digest
     sent = {message.id: message for step in transcript.steps for message in step.sent}
     received = [step for step in transcript.steps if " term=" in step.text]
     assert received
@@ -91,7 +91,7 @@ def test_recording_leaves_the_run_alone_and_pairs_every_message(seed):
 @pytest.mark.parametrize("options", [PlanOptions(2, max_election_timeout=8), PlanOptions(5)])
 def test_the_plans_of_sequences_can_be_written_and_read(options):
     for seed in range(len(SEQUENCES)):
-        plan = plan_for_seed(seed, options)
+        plan = generate_plan_for_seed(seed, options)
         assert lab.read_plan(write(Finding(plan))) == plan
 
 
@@ -111,7 +111,7 @@ class Primary:
         if self.name != "m1":
             return [lab.NotLeader(given.id, "m1")]
         output = self.registers.apply(given.data)
-        return [lab.Save((given.data,)), lab.Answer(given.id, output, self.durable)]
+        return [lab.Save((given.data,)), lab.Response(given.id, output, self.durable)]
 
 
 def test_safety_alone_allows_a_standstill_but_no_lost_write():
@@ -136,7 +136,7 @@ def test_safety_alone_allows_a_standstill_but_no_lost_write():
         ("cas", lambda swapped: not swapped, "linearizable"),
     ],
 )
-def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
+def test_report_and_page_point_at_the_wrong_response(op, spoil, invariant):
     lies = set()
 
     class LiesOnce(Primary):
@@ -150,10 +150,10 @@ def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
                 output, self.has_lied = spoil(output), True
                 lies.add(output)
             self.previous = given.command.op
-            return [lab.Answer(given.id, output)]
+            return [lab.Response(given.id, output)]
 
     plan = lab.Plan(members=1, clients=1, fault_phase=5000)
-    found = lab.shrink(LiesOnce, plan, lab.play(LiesOnce, plan), budget=0)
+    found = lab.shrink(LiesOnce, plan, lab.run_plan(LiesOnce, plan), budget=0)
     report, number = found, found.transcript.violating_step
     assert report.invariant == invariant
     assert "has_lied=True" in found.transcript.steps[number].details[-1]
@@ -167,7 +167,7 @@ def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
 
 def test_the_report_explains_which_members_have_to_recover():
     plan = lab.Plan(core=2, core_first=1, fault_phase=100)
-    found = lab.shrink(Primary, plan, lab.play(Primary, plan), budget=0)
+    found = lab.shrink(Primary, plan, lab.run_plan(Primary, plan), budget=0)
     text = str(found)
     assert "counted from m2 (`core_first: 1`)" in text
     assert "no more faults among m2, m3" in text
@@ -178,7 +178,7 @@ def test_a_node_that_cannot_boot_is_reported_without_faults():
         assert lab.hunt(lambda setup: 1 / 0, seeds=[seed]).plan.faults == ()
 
 
-def test_a_single_member_that_answers_before_its_disk_is_found_in_twenty_runs():
+def test_a_single_member_that_responds_before_its_disk_is_found_in_twenty_runs():
     class Hasty(Primary):
         durable = False
 
@@ -202,8 +202,8 @@ def test_the_entries_of_a_view_can_hold_dicts():
 @pytest.mark.parametrize(
     ("method", "result", "words"),
     [
-        ("step", lab.Timer("tick", 5), "step returns a list"),
-        ("view", (1, False, [], 0), "view returns a lab.View"),
+        ("step", lab.Timer("tick", 5), "must return a list"),
+        ("view", (1, False, [], 0), "must return a lab.View"),
         ("view", lab.View(1, False, [{"term": 1, "data": "x"}], 0), "pairs of term and content"),
     ],
 )
@@ -219,7 +219,7 @@ def test_fractions_of_a_millisecond_are_dropped_as_in_the_grader():
             self.out[-1] = lab.Timer("election", self.out[-1].after + 0.7)
 
     plan = lab.Plan(fault_phase=600)
-    assert lab.play(Fractional, plan) == lab.play(MyRaft, plan)
+    assert lab.run_plan(Fractional, plan) == lab.run_plan(MyRaft, plan)
 
 
 def test_a_hunt_without_seeds_does_not_pass():
@@ -256,7 +256,7 @@ def test_a_run_in_which_time_stands_still_is_a_violation():
             return [lab.Timer("again", 0)]
 
     plan = lab.Plan(max_steps=500)
-    found = lab.shrink(Spins, plan, lab.play(Spins, plan))
+    found = lab.shrink(Spins, plan, lab.run_plan(Spins, plan))
     assert found.outcome.invariant == "no endless loop"
     assert found.transcript.steps[-1].text == "timer 'again' expires"
 
@@ -266,5 +266,5 @@ def test_a_node_can_describe_its_own_messages():
         def describe(self, data):
             return "a secret"
 
-    steps = record(Subject(Describing), lab.Plan(fault_phase=1))[1].steps
+    steps = record(NodeUnderTest(Describing), lab.Plan(fault_phase=1))[1].steps
     assert {message.text[:8] for step in steps for message in step.sent} == {"a secret"}

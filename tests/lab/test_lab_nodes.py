@@ -1,4 +1,4 @@
-"""Small nodes in the lab: what each invariant catches, what is refused, what a report says."""
+"""Small nodes in the lab test each invariant, the refusal of invalid effects, and reports."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from hypothesis import given, settings
 
 from simswarm import lab
 from simswarm.check.history import Operation
-from simswarm.hunt.raft.found import InvariantViolated
 from simswarm.hunt.raft.plan import Crash
-from simswarm.lab.run import judge
+from simswarm.hunt.raft.violations import InvariantViolated
+from simswarm.lab.run import check_history
 from simswarm.swarm.base.errors import InvalidSpec
 
 A, B = "1.1 ", "2.1 "
@@ -41,9 +41,9 @@ def operation(client, op, value, start, end):
         ("linearizable", [("append", A, 2, 3), ("append", B, 0, 1), ("read", A + B, 4, 5)]),
     ],
 )
-def test_a_history_that_is_wrong_is_called_by_its_name(invariant, history):
+def test_a_wrong_history_is_reported_with_its_anomaly(invariant, history):
     with pytest.raises(InvariantViolated) as found:
-        judge([operation(n, *one) for n, one in enumerate(history, 1)], clients=2)
+        check_history([operation(n, *one) for n, one in enumerate(history, 1)], clients=2)
     assert found.value.invariant == invariant
 
 
@@ -57,8 +57,8 @@ def test_a_history_that_is_wrong_is_called_by_its_name(invariant, history):
         [("append", A, 0, 1), ("write", "2.1", 0, None), ("read", "2.1", 2, 4)],
     ],
 )
-def test_a_history_that_some_order_explains_is_right(history):
-    assert judge([operation(n, *one) for n, one in enumerate(history, 1)], clients=2)
+def test_a_history_with_a_valid_order_passes(history):
+    assert check_history([operation(n, *one) for n, one in enumerate(history, 1)], clients=2)
 
 
 CALM = lab.Plan(seed=1, members=2, fault_phase=300, clients=0)
@@ -80,7 +80,7 @@ class Alone:
             return []
         output = self.registers.apply(given.data)
         saved = [lab.Save((given.data,))] if self.saves else []
-        return [*saved, lab.Answer(given.id, output, durable=self.waits)]
+        return [*saved, lab.Response(given.id, output, durable=self.waits)]
 
 
 class Forgetful(Alone):
@@ -96,7 +96,7 @@ class Sessionless(Alone):
         if not isinstance(given, lab.Request):
             return []
         output = self.registers.perform(given.command)
-        return [lab.Save((given.data,)), lab.Answer(given.id, output, durable=True)]
+        return [lab.Save((given.data,)), lab.Response(given.id, output, durable=True)]
 
 
 class Careless:
@@ -107,11 +107,11 @@ class Careless:
 
     def step(self, given, now):
         if isinstance(given, lab.Request):
-            return [lab.Answer(given.id, self.registers.apply(given.data))]
+            return [lab.Response(given.id, self.registers.apply(given.data))]
         return []
 
 
-def test_one_member_that_saves_before_it_answers_survives():
+def test_one_member_that_saves_before_it_responds_survives():
     report = lab.hunt(Alone, members=1, seeds=100)
     assert report.held, str(report)
     assert report.counters["operations"] > 500
@@ -120,7 +120,7 @@ def test_one_member_that_saves_before_it_answers_survives():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("node", [Forgetful, Hasty])
-def test_what_was_acknowledged_and_not_on_the_disk_is_missed(node):
+def test_losing_an_acknowledged_write_that_was_not_on_disk_is_detected(node):
     mixed = [seed for seed in range(300, 600) if seed % 6 >= 2]  # staged plans are small already
     report = lab.hunt(node, members=1, seeds=mixed)
     assert report.invariant in ("nothing acknowledged is lost", "linearizable")
@@ -134,11 +134,11 @@ def test_a_command_that_takes_effect_twice_is_found():
 
 
 def test_members_that_never_talk_are_not_one_register():
-    report = lab.hunt(Careless, members=3, seeds=50, profile="calm")
+    report = lab.hunt(Careless, members=3, seeds=50, profile="no-faults")
     assert report.invariant in ("nothing acknowledged is lost", "linearizable")
 
 
-def test_a_node_that_never_answers_makes_no_progress():
+def test_a_node_that_never_responds_makes_no_progress():
     class Silent:
         def __init__(self, setup):
             pass
@@ -146,20 +146,20 @@ def test_a_node_that_never_answers_makes_no_progress():
         def step(self, given, now):
             return None
 
-    outcome = lab.play(Silent, CALM)
+    outcome = lab.run_plan(Silent, CALM)
     assert (outcome.verdict, outcome.invariant) == ("violated", "progress")
 
 
-def test_an_answer_of_the_wrong_kind_is_a_violation():
+def test_a_response_of_the_wrong_kind_is_a_violation():
     class Wordy(Alone):
         def step(self, given, now):
-            return [lab.Answer(given.id, "yes")] if isinstance(given, lab.Request) else []
+            return [lab.Response(given.id, "yes")] if isinstance(given, lab.Request) else []
 
     assert lab.hunt(Wordy, members=1, seeds=20).invariant == "answers"
 
 
 @pytest.mark.parametrize("where", ["boot", "step", "view"])
-def test_what_a_node_raises_is_its_violation_with_its_place(where):
+def test_an_exception_in_a_node_is_a_violation_with_its_location(where):
     class Faulty:
         def __init__(self, setup):
             assert where != "boot", "I can't"
@@ -171,7 +171,7 @@ def test_what_a_node_raises_is_its_violation_with_its_place(where):
         def view(self):
             raise AssertionError("I can't")
 
-    outcome = lab.play(Faulty, CALM)
+    outcome = lab.run_plan(Faulty, CALM)
     assert outcome.invariant == "no exception"
     assert "AssertionError: I can't" in outcome.message
     assert "test_lab_nodes.py" in outcome.message
@@ -180,18 +180,18 @@ def test_what_a_node_raises_is_its_violation_with_its_place(where):
 @pytest.mark.parametrize(
     ("wanted", "words"),
     [
-        (lab.Send("m2", "text"), "a message is bytes"),
-        (lab.Save(("text",)), "records are bytes"),
-        ("anything", "step returns a list of lab's effects"),
+        (lab.Send("m2", "text"), "a message must be bytes"),
+        (lab.Save(("text",)), "records must be bytes"),
+        ("anything", "must return a list of lab effects"),
     ],
 )
-def test_what_no_world_can_do_is_refused(wanted, words):
+def test_impossible_effects_are_refused(wanted, words):
     class Wrong(Alone):
         def step(self, given, now):
             return [wanted]
 
     with pytest.raises(InvalidSpec, match=words):
-        lab.play(Wrong, CALM)
+        lab.run_plan(Wrong, CALM)
 
 
 def views(*pairs):
@@ -242,8 +242,8 @@ FOLLOWER = lab.View(1, False, (), 0)
         ),
     ],
 )
-def test_views_are_held_against_rafts_promises(invariant, first, second):
-    outcome = lab.play(views(("m1", first), ("m2", second)), CALM)
+def test_views_are_checked_against_rafts_safety_properties(invariant, first, second):
+    outcome = lab.run_plan(views(("m1", first), ("m2", second)), CALM)
     assert (outcome.verdict, outcome.invariant) == ("violated", invariant)
 
 
@@ -251,7 +251,7 @@ def test_views_are_held_against_rafts_promises(invariant, first, second):
 def test_a_leader_may_commit_and_compact_in_one_step(committed, gaps):
     whole = lab.View(1, True, [(1, "a"), (1, "b")], 0)
     compacted = lab.View(1, True, [], committed, first=committed + 1)
-    outcome = lab.play(views(("m1", [whole, compacted]), ("m2", [FOLLOWER])), CALM)
+    outcome = lab.run_plan(views(("m1", [whole, compacted]), ("m2", [FOLLOWER])), CALM)
     assert (outcome.invariant, outcome.counters["logs after a gap"]) == ("progress", gaps)
 
 
@@ -259,14 +259,14 @@ def test_a_log_that_begins_behind_a_snapshot_is_followed():
     whole = lab.View(1, False, [(1, "a"), (1, "b"), (1, "c")], 2)
     short = lab.View(1, False, [(1, "c")], 2, first=3)
     wrong = lab.View(1, False, [(1, "x")], 2, first=3)
-    held = lab.play(views(("m1", [whole, short]), ("m2", [FOLLOWER, FOLLOWER, short])), CALM)
+    held = lab.run_plan(views(("m1", [whole, short]), ("m2", [FOLLOWER, FOLLOWER, short])), CALM)
     assert held.invariant == "progress"  # nothing answers; that it gets so far is what is asked
-    broken = lab.play(views(("m1", [whole]), ("m2", [FOLLOWER, FOLLOWER, wrong])), CALM)
+    broken = lab.run_plan(views(("m1", [whole]), ("m2", [FOLLOWER, FOLLOWER, wrong])), CALM)
     assert broken.invariant == "log matching"
 
 
 @pytest.mark.slow
-def test_a_node_that_draws_its_own_chance_is_told_apart():
+def test_a_node_that_uses_its_own_rng_is_reported_as_nondeterministic():
     count = itertools.count()
 
     class Moody(Forgetful):
@@ -276,10 +276,10 @@ def test_a_node_that_draws_its_own_chance_is_told_apart():
     report = lab.hunt(Moody, members=1, seeds=300)
     assert not report.findings[0].is_deterministic
     assert "not setup.random" not in str(report)
-    assert "randomness than setup.random" in str(report)
+    assert "randomness outside setup.random" in str(report)
 
 
-def test_files_are_apart_and_saved_counts_them_all():
+def test_files_are_separate_and_saved_counts_them_all():
     seen = []
 
     class Filing:
@@ -294,19 +294,19 @@ def test_files_are_apart_and_saved_counts_them_all():
                 seen.append(given.count)
             return []
 
-    lab.play(Filing, lab.Plan(members=1, fault_phase=50, clients=0, core=0))
+    lab.run_plan(Filing, lab.Plan(members=1, fault_phase=50, clients=0, core=0))
     assert seen[0] == {}
     assert seen[-1] == 3
     crash = Crash(at=20, node="m1", lose="nothing", down=10)
     seen.clear()
-    lab.play(Filing, lab.Plan(members=1, fault_phase=50, clients=0, faults=(crash,)))
+    lab.run_plan(Filing, lab.Plan(members=1, fault_phase=50, clients=0, faults=(crash,)))
     assert {"x": (b"a",), "y": (b"c",)} in seen
 
 
 @given(lab.plans(members=1, profile="process"))
 @settings(max_examples=40)
 def test_plans_are_a_strategy_of_hypothesis(plan):
-    outcome = lab.play(Alone, plan)
+    outcome = lab.run_plan(Alone, plan)
     assert not outcome.violated, outcome.message
 
 
@@ -319,7 +319,7 @@ def test_plans_fit_the_members_they_are_asked_for(plan):
     assert plan.max_election_timeout == 400
 
 
-def test_a_report_raises_what_it_found_and_is_a_test_to_keep(tmp_path):
+def test_a_report_raises_its_finding_and_yields_a_regression_test(tmp_path):
     report = lab.hunt(Forgetful, members=1, seeds=300)
     with pytest.raises(AssertionError, match="violated: "):
         report.check()
@@ -339,8 +339,8 @@ def test_a_hunt_takes_seeds_and_an_election_timeout():
     assert report.runs == 2
     with pytest.raises(InvalidSpec, match="election timeout"):
         lab.hunt(Alone, members=1, seeds=1, max_election_timeout=3)
-    with pytest.raises(InvalidSpec, match="violated nothing"):
-        lab.shrink(Alone, CALM, lab.play(Alone, lab.Plan(members=1, fault_phase=100)))
+    with pytest.raises(InvalidSpec, match="has no violation"):
+        lab.shrink(Alone, CALM, lab.run_plan(Alone, lab.Plan(members=1, fault_phase=100)))
 
 
 def test_nearly_all_drawn_plans_have_a_fault():

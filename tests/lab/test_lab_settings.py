@@ -1,4 +1,4 @@
-"""Assumptions, clients, and hunts that go on after a violation."""
+"""Lab settings: assumptions, clients, and hunts that continue after a violation."""
 
 import time
 from unittest.mock import Mock
@@ -9,7 +9,7 @@ from simswarm import lab
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft.plan import BadClock, Crash, Isolate, Reset
 from simswarm.lab import hashseed, run, search
-from simswarm.lab.planning import PlanOptions, plan_for_seed
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
 
 
@@ -21,7 +21,7 @@ class InMemory:
         return self.serve(given) if isinstance(given, lab.Request) else []
 
     def serve(self, request):
-        return [lab.Answer(request.id, self.registers.apply(request.data))]
+        return [lab.Response(request.id, self.registers.apply(request.data))]
 
 
 class Unsynced(InMemory):
@@ -41,7 +41,7 @@ def hunt(node, **settings):
 @pytest.mark.parametrize(
     ("node", "mild", "harsh"), [(InMemory, "never", "kill"), (Unsynced, "kill", "power")]
 )
-def test_a_node_is_judged_by_the_crashes_that_it_assumes(node, mild, harsh):
+def test_a_node_is_checked_under_the_crash_model_that_it_assumes(node, mild, harsh):
     report = hunt(node, assumes=lab.Assumes(crash=mild))
     assert report.held
     assert f"crash={mild}" in str(report)
@@ -72,7 +72,8 @@ def test_tcp_neither_repeats_nor_reorders(network, found):
 @pytest.mark.parametrize("clocks", ["steady", "wrong"])
 def test_steady_clocks_have_no_faults(clocks):
     plans = [
-        plan_for_seed(seed, PlanOptions(assumes=lab.Assumes(clocks=clocks))) for seed in range(12)
+        generate_plan_for_seed(seed, PlanOptions(assumes=lab.Assumes(clocks=clocks)))
+        for seed in range(12)
     ]
     kinds = {type(fault) for plan in plans for fault in plan.faults}
     assert (BadClock in kinds) is (clocks == "wrong")
@@ -89,7 +90,7 @@ def test_a_node_learns_that_a_connection_broke(fault):
             seen.append(given)
             return super().step(given, now)
 
-    lab.play(Listening, lab.Plan(members=2, faults=(fault,)))
+    lab.run_plan(Listening, lab.Plan(members=2, faults=(fault,)))
     assert lab.PeerLost("m2") in seen
 
 
@@ -113,21 +114,21 @@ def test_clients_can_send_hundreds_of_commands():
     report = hunt(
         Unsynced, seeds=4, clients=lab.Clients(commands=300), assumes=lab.Assumes(crash="kill")
     )
-    assert report.verdicts == {"held": 4}
+    assert report.verdicts == {"passed": 4}
     assert report.counters["answers"] >= 4 * 300
 
 
-def test_a_wrong_answer_counts_after_its_client_has_given_up():
+def test_a_wrong_response_counts_after_its_client_has_timed_out():
     class Late(InMemory):
         def step(self, given, now):
             match given:
                 case lab.Request(id) if given.command.op == "read" and now < 500:
                     return [lab.Timer(str(id), 1000)]
                 case lab.Timeout(id):
-                    return [lab.Answer(int(id), "invented")]
+                    return [lab.Response(int(id), "invented")]
             return super().step(given, now)
 
-    assert lab.play(Late, lab.Plan(members=1, retry=False, ops=("read", "write"))).violated
+    assert lab.run_plan(Late, lab.Plan(members=1, retry=False, ops=("read", "write"))).violated
 
 
 def test_a_late_command_is_not_taken_for_a_repeated_one_of_its_session():
@@ -141,7 +142,7 @@ def test_a_late_command_is_not_taken_for_a_repeated_one_of_its_session():
             return super().step(given, now)
 
     plan = lab.Plan(members=1, retry=False, ops=("read", "append"))
-    assert lab.play(Postpones, plan).verdict == "held"
+    assert lab.run_plan(Postpones, plan).verdict == "passed"
 
 
 class TwoBugs(InMemory):
@@ -156,7 +157,7 @@ def test_keep_going_gives_a_finding_for_each_kind():
     assert len({finding.name for finding in report.findings}) == len(report.findings) >= 2
     assert sum(finding.count for finding in report.findings) == report.verdicts["violated"]
     for finding in report.findings:
-        assert lab.play(TwoBugs, finding.plan).invariant == finding.invariant
+        assert lab.run_plan(TwoBugs, finding.plan).invariant == finding.invariant
         assert f"{finding.count} × {finding.kind}" in str(report)
 
 
@@ -170,7 +171,7 @@ def test_an_ignored_invariant_is_named_and_leaves_the_others():
 @pytest.mark.parametrize(
     ("node", "ignored"), [(lambda _: 1 / 0, "no exception"), (Counting, "progress")]
 )
-def test_ignoring_a_failure_does_not_make_a_useless_node_hold(node, ignored):
+def test_ignoring_a_failure_does_not_make_a_useless_node_pass(node, ignored):
     assert "UNDECIDED" in str(
         hunt(node, members=2, seeds=2, assumes=lab.Assumes("tcp", "never"), ignore=ignored)
     )
@@ -185,7 +186,7 @@ def test_the_cpu_limit_ends_a_run_that_has_shown_its_progress(monkeypatch):
     lines, began = [], time.process_time()
     report = hunt(Spins, cpu="200ms", max_election_timeout="1m", progress=lines.append)
     assert time.process_time() - began < 5
-    assert "CPU time was over" in report.why_undecided
+    assert "CPU time ran out" in report.why_undecided
     assert "run 1;" in lines[-1]
 
 
@@ -194,7 +195,7 @@ def test_the_cpu_limit_ends_a_run_that_has_shown_its_progress(monkeypatch):
     [
         (lambda: lab.Assumes(network="datagram"), "datagrams"),
         (lambda: lab.Clients(ops=("write",)), "nothing is checked"),
-        (lambda: lab.Clients(commands=0), "from 1 to"),
+        (lambda: lab.Clients(commands=0), "between 1 and"),
         (lambda: hunt(InMemory, ignore="progres"), "'progress'"),
         (lambda: hunt(InMemory, cpu="soon"), "a duration"),
         (lambda: hunt(InMemory, assumes="tcp"), "lab.Assumes"),
@@ -221,8 +222,8 @@ def test_a_member_without_a_view_is_checked_when_it_shows_one():
         return Loading
 
     plan = lab.Plan(members=1, faults=(Crash(100, "m1", "nothing", 10),))
-    assert lab.play(node([(1, "a")]), plan).invariant == "progress"
-    assert lab.play(node([]), plan).invariant == "committed entries are durable"
+    assert lab.run_plan(node([(1, "a")]), plan).invariant == "progress"
+    assert lab.run_plan(node([]), plan).invariant == "committed entries are durable"
 
 
 HISTORY = ["linearizable", "nothing acknowledged is lost", "exactly once"]
@@ -250,7 +251,7 @@ class Viewed(InMemory):
         (Viewed, [*HISTORY, *run.RULES_OF_VIEWS], None, False),
     ],
 )
-def test_a_hunt_that_checks_neither_answers_nor_views_is_undecided(node, ignore, ops, is_checked):
+def test_a_hunt_that_checks_neither_responses_nor_views_is_undecided(node, ignore, ops, is_checked):
     settings = {"assumes": lab.Assumes(crash="never"), "clients": lab.Clients(ops)}
     report = hunt(node, seeds=2, ignore=ignore, **settings)
     assert report.held is is_checked
@@ -295,7 +296,7 @@ def test_a_usual_run_is_finished_after_the_cpu_limit(clock):
     clock[0] = 0
     report = hunt(Ticks, seeds=None, cpu=1, assumes=lab.Assumes(crash="never"))
     assert report.held
-    assert "limit of CPU time" in str(report)
+    assert "CPU time limit" in str(report)
 
 
 def test_the_run_with_kills_in_place_of_power_losses_ends_at_the_cpu_limit(clock):
@@ -337,10 +338,10 @@ def test_one_slow_seed_does_not_use_up_the_hunt(clock):
     seeds = (started.append(seed) or seed for seed in range(30))
     report = hunt(make_costly(clock, lambda: 0 if started[-1] else 1), seeds=seeds, cpu=100)
     assert report.findings
-    assert "the time for the run was over: seed 0" in str(report)
+    assert "the run exceeded its time limit: seed 0" in str(report)
 
 
-def test_an_interrupted_seed_is_retried_before_the_hunt_holds(clock):
+def test_an_interrupted_seed_is_retried_before_the_hunt_passes(clock):
     node = make_costly(clock, lambda: 1 if clock[0] < 20 else 0)
     report = hunt(node, seeds=iter(range(3)), cpu=100, assumes=lab.Assumes(crash="never"))
     assert (report.held, report.runs) == (True, 3)
@@ -352,9 +353,9 @@ def test_the_cpu_limit_covers_all_work_on_a_finding(clock, monkeypatch, runs, is
     (unlimited,) = hunt(node, budget=0).findings
     limit = runs * 0.02 * unlimited.outcome.steps
     monkeypatch.setattr("simswarm.lab.finding.find_hash_seed", hashseed.find_hash_seed)
-    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: None)
+    monkeypatch.setattr("simswarm.lab.finding.get_current_hash_seed", lambda: None)
     elsewhere = Mock(return_value=unlimited.outcome)
-    monkeypatch.setattr(run, "play_elsewhere", elsewhere)
+    monkeypatch.setattr(run, "run_in_subprocess", elsewhere)
     clock[0] = 0
     report = str(hunt(node, seeds=[unlimited.seed], cpu=limit))
     assert clock[0] < limit + 1.5

@@ -1,4 +1,4 @@
-"""Three mistakes in a Raft are found and made small; without them it survives."""
+"""Three bugs in a student's Raft are found and shrunk; the corrected Raft passes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from simswarm import lab
-from simswarm.lab.students import VERSIONS, glue, glued
+from simswarm.lab.students import VERSIONS, adapt_raft, glue
 
 MISTAKES = {
     "ada": {"election safety"},
@@ -26,7 +26,8 @@ FOLDER = Path(inspect.getfile(glue)).parent
 def reports():
     seeds = range(650, 750)
     return {
-        name: lab.hunt(glued(VERSIONS[name]), seeds=seeds, profile="basic") for name in STUDENTS
+        name: lab.hunt(adapt_raft(VERSIONS[name]), seeds=seeds, profile="basic")
+        for name in STUDENTS
     }
 
 
@@ -41,12 +42,12 @@ def test_a_students_mistake_is_found(reports, name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_a_students_mistake_is_found_in_the_first_hundred_seeds(name):
-    assert lab.hunt(glued(VERSIONS[name]), seeds=100, budget=0).invariant in MISTAKES[name]
+    assert lab.hunt(adapt_raft(VERSIONS[name]), seeds=100, budget=0).invariant in MISTAKES[name]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
-def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(reports, name):
+def test_a_finding_is_shrunk_and_each_remaining_fault_is_necessary(reports, name):
     counterexample = reports[name].findings[0]
     assert len(counterexample.plan.faults) <= 4
     assert len(counterexample.plan.faults) < len(counterexample.original.faults)
@@ -57,21 +58,23 @@ def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(re
 @pytest.mark.parametrize("name", STUDENTS)
 def test_the_smallest_plan_shows_the_same_run_again(reports, name):
     counterexample = reports[name].findings[0]
-    again = lab.play(glued(VERSIONS[name]), counterexample.plan)
+    again = lab.run_plan(adapt_raft(VERSIONS[name]), counterexample.plan)
     assert again.digest == counterexample.outcome.digest
     assert again.message == counterexample.outcome.message
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
-def test_the_correction_is_what_the_smallest_plan_needed(reports, name):
-    outcome = lab.play(glued(VERSIONS[f"{name}-corrected"]), reports[name].findings[0].plan)
-    assert outcome.verdict == "held", outcome.message
+def test_the_fixed_raft_passes_the_smallest_plan(reports, name):
+    outcome = lab.run_plan(
+        adapt_raft(VERSIONS[f"{name}-corrected"]), reports[name].findings[0].plan
+    )
+    assert outcome.verdict == "passed", outcome.message
 
 
 @pytest.mark.slow
 def test_the_corrected_raft_survives():
-    report = lab.hunt(glued(VERSIONS["ada-corrected"]), seeds=100)
+    report = lab.hunt(adapt_raft(VERSIONS["ada-corrected"]), seeds=100)
     assert report.held, str(report)
     assert report.counters["elections"] > 100
     assert report.counters["commits"] > 500
@@ -81,14 +84,14 @@ def test_the_corrected_raft_survives():
 @pytest.mark.parametrize("seeds", [200, pytest.param(1000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("members", [3, 5])
 def test_the_corrected_raft_survives_much_more(members, seeds):
-    report = lab.hunt(glued(VERSIONS["ada-corrected"]), members=members, seeds=seeds)
+    report = lab.hunt(adapt_raft(VERSIONS["ada-corrected"]), members=members, seeds=seeds)
     assert report.held, str(report)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["ben", "cleo"])
 def test_a_mistake_is_found_by_what_clients_see_alone(name):
-    class Hidden(glued(VERSIONS[name])):
+    class Hidden(adapt_raft(VERSIONS[name])):
         view = None
 
         def __getattribute__(self, what):
@@ -101,7 +104,7 @@ def test_a_mistake_is_found_by_what_clients_see_alone(name):
     assert report.counters["views"] == 0
 
 
-def test_the_students_raft_knows_nothing_of_simswarm():
+def test_the_students_raft_does_not_depend_on_simswarm():
     tree = ast.parse((FOLDER / "raft.py").read_text())
     imported = [
         alias.name if isinstance(node, ast.Import) else node.module
@@ -113,7 +116,7 @@ def test_the_students_raft_knows_nothing_of_simswarm():
     assert all(module.split(".")[0] in sys.stdlib_module_names for module in imported)
 
 
-def test_the_glue_has_fifty_lines_of_code():
+def test_the_adapter_has_fifty_lines_of_code():
     tree = ast.parse(inspect.getsource(glue))
     (body,) = [node for node in tree.body if isinstance(node, ast.ClassDef)]
     code = [line for line in ast.unparse(body).splitlines() if line.strip()]
@@ -125,8 +128,8 @@ def test_the_glue_has_fifty_lines_of_code():
 @pytest.mark.slow
 def test_another_process_with_another_hash_seed_finds_the_same():
     code = (
-        "from simswarm import lab; from simswarm.lab.students import VERSIONS, glued;"
-        "r = lab.hunt(glued(VERSIONS['ada']), seeds=range(650, 660), profile='basic');"
+        "from simswarm import lab; from simswarm.lab.students import VERSIONS, adapt_raft;"
+        "r = lab.hunt(adapt_raft(VERSIONS['ada']), seeds=range(650, 660), profile='basic');"
         "print(r.findings[0].outcome.digest, len(r.findings[0].plan.faults))"
     )
     answers = [

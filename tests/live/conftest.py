@@ -18,13 +18,13 @@ __all__ = ["engine", "images", "machine", "run"]
 def machine(engine: Any) -> MachineRecord:
     """The local engine, which has the image of hosts."""
     from simswarm.live.hosts.choice import find_machines
-    from simswarm.live.hosts.image import host_image
+    from simswarm.live.hosts.image import ensure_host_image
     from simswarm.live.hosts.machine import Machine
 
     (record,) = find_machines(())
     try:
         with Machine(record) as connected:
-            host_image(connected, "bookworm", print)
+            ensure_host_image(connected, "bookworm", print)
     except Unavailable as error:
         if os.environ.get("SIMSWARM_REQUIRE_ENGINE") == "1":
             raise

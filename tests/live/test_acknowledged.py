@@ -1,4 +1,4 @@
-"""Nothing that a client was told is done gets lost, whoever is killed when."""
+"""No acknowledged write is lost, whichever node is killed at whatever time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Outsiders take every connection they can get, and the nodes of a swarm still reach each other."""
+"""The nodes of a swarm still reach each other while outsiders exhaust their connections."""
 
 from __future__ import annotations
 
@@ -33,21 +33,21 @@ from simswarm.swarm.wire.ca import GetRoot, RootCertificate
 from simswarm.swarm.wire.control import ListNodes, NodeList
 from simswarm.swarm.wire.dispatcher import HeartbeatReply
 from simswarm.worlds.live import admission, transport
-from simswarm.worlds.live.admission import PROVE_SECONDS
-from simswarm.worlds.live.framing import MAX_UNPROVEN_BYTES, framed, hello
-from simswarm.worlds.live.sharedkey import shared_key
-from simswarm.worlds.live.tls import JOINERS_PORT, Accepted
+from simswarm.worlds.live.admission import AUTHENTICATION_TIMEOUT_SECONDS
+from simswarm.worlds.live.framing import MAX_UNAUTHENTICATED_BYTES, encode_frame, hello
+from simswarm.worlds.live.sharedkey import load_or_create_shared_key
+from simswarm.worlds.live.tls import JOINERS_PORT, TLSServerConnection
 from tests.worlds.live.test_transport import Peer, peers
 
 Endpoint = tuple[str, int]
 FEW_FILES = 64
-GET_ROOT = framed(codec.encode(GetRoot()))
+GET_ROOT = encode_frame(codec.encode(GetRoot()))
 
 
 @pytest.fixture
 def crowded(monkeypatch: pytest.MonkeyPatch) -> None:
     """Limit connections as in a process that may have few open files."""
-    monkeypatch.setattr(transport, "open_files_limit", lambda: FEW_FILES)
+    monkeypatch.setattr(transport, "get_open_files_limit", lambda: FEW_FILES)
 
 
 def anybody() -> ssl.SSLContext:
@@ -112,7 +112,7 @@ async def strangers(
 
 @pytest.mark.parametrize("port", [0, JOINERS_PORT])
 @pytest.mark.parametrize("say", SAID, ids=["nothing", "half a greeting", "a greeting"])
-def test_a_member_gets_through_while_strangers_hold_all_they_can(
+def test_a_member_connects_while_outsiders_exhaust_the_connections(
     run: Any, crowded: None, say: bytes, port: int
 ) -> None:
     async def script() -> None:
@@ -129,10 +129,10 @@ def test_a_member_gets_through_while_strangers_hold_all_they_can(
     run(script())
 
 
-def test_a_peer_that_proves_nothing_is_cut_off_after_a_while(
+def test_an_unauthenticated_peer_is_disconnected_after_a_timeout(
     run: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admission, "PROVE_SECONDS", 0.2)
+    monkeypatch.setattr(admission, "AUTHENTICATION_TIMEOUT_SECONDS", 0.2)
     monkeypatch.setattr(admission, "_CHECK_SECONDS", 0.05)
 
     async def byte_by_byte(connection: socket.socket) -> None:
@@ -153,7 +153,7 @@ def test_a_peer_that_proves_nothing_is_cut_off_after_a_while(
             reader, writer = await asyncio.open_connection(
                 host, number + JOINERS_PORT, ssl=anybody()
             )
-            writer.write(framed(hello("w1", Channel.CONTROL)))
+            writer.write(encode_frame(hello("w1", Channel.CONTROL)))
             await ended(reader, 20)
             writer.close()
             a.send("b", b"members stay")
@@ -202,14 +202,16 @@ def test_a_node_without_file_descriptors_accepts_again_when_it_has_some(run: Any
 @pytest.mark.parametrize(
     "say",
     [
-        (MAX_UNPROVEN_BYTES + 1).to_bytes(4, "big"),
-        framed(hello("w1", Channel.CONTROL)) + (MAX_UNPROVEN_BYTES + 1).to_bytes(4, "big"),
-        framed(hello("w1", Channel.CONTROL)) + framed(codec.encode(HeartbeatReply("s", 5))),
-        framed(hello("w1\x1b[2J", Channel.CONTROL)),
+        (MAX_UNAUTHENTICATED_BYTES + 1).to_bytes(4, "big"),
+        encode_frame(hello("w1", Channel.CONTROL))
+        + (MAX_UNAUTHENTICATED_BYTES + 1).to_bytes(4, "big"),
+        encode_frame(hello("w1", Channel.CONTROL))
+        + encode_frame(codec.encode(HeartbeatReply("s", 5))),
+        encode_frame(hello("w1\x1b[2J", Channel.CONTROL)),
     ],
     ids=["long hello", "long request", "not about certificates", "not a name"],
 )
-def test_a_joiner_says_little_or_is_cut_off(run: Any, say: bytes) -> None:
+def test_a_joiner_that_sends_too_much_is_disconnected(run: Any, say: bytes) -> None:
     async def script() -> None:
         async with peers("a") as (a,):
             host, number = a.transport.endpoints["a"]
@@ -217,20 +219,24 @@ def test_a_joiner_says_little_or_is_cut_off(run: Any, say: bytes) -> None:
                 host, number + JOINERS_PORT, ssl=anybody()
             )
             writer.write(say)
-            await ended(reader, PROVE_SECONDS / 2)  # sooner than a peer that is only slow
+            await ended(
+                reader, AUTHENTICATION_TIMEOUT_SECONDS / 2
+            )  # sooner than a peer that is only slow
             writer.close()
             assert a.log == []
 
     run(script())
 
 
-def test_a_joiner_that_never_reads_its_answers_is_cut_off(run: Any) -> None:
+def test_a_joiner_that_never_reads_its_responses_is_cut_off(run: Any) -> None:
     async def script() -> None:
         async with peers("a") as (a,):
             host, number = a.transport.endpoints["a"]
             _, writer = await asyncio.open_connection(host, number + JOINERS_PORT, ssl=anybody())
             writer.transport.pause_reading()
-            writer.write(framed(hello("w1", Channel.CONTROL)) + framed(codec.encode(GetRoot())))
+            writer.write(
+                encode_frame(hello("w1", Channel.CONTROL)) + encode_frame(codec.encode(GetRoot()))
+            )
             await a.until(1)
             answer = codec.encode(RootCertificate(bytes(100_000)))
             async with asyncio.timeout(20):
@@ -243,7 +249,7 @@ def test_a_joiner_that_never_reads_its_answers_is_cut_off(run: Any) -> None:
 
 
 @pytest.mark.parametrize("is_member", [False, True])
-def test_a_peer_that_asks_without_pause_leaves_the_node_its_time(run: Any, is_member: bool) -> None:
+def test_a_peer_that_floods_requests_does_not_starve_the_node(run: Any, is_member: bool) -> None:
     async def script() -> None:
         async with peers("a", "b", "c") as (a, b, c):
             c.send("a", b"connect")
@@ -255,7 +261,7 @@ def test_a_peer_that_asks_without_pause_leaves_the_node_its_time(run: Any, is_me
             else:
                 port += JOINERS_PORT
             _, writer = await asyncio.open_connection(host, port, ssl=context)
-            writer.write(framed(hello("b", Channel.CONTROL, chain)) + 10_000 * GET_ROOT)
+            writer.write(encode_frame(hello("b", Channel.CONTROL, chain)) + 10_000 * GET_ROOT)
             await a.until(1, Channel.CONTROL)
             c.send("a", b"a member's turn")
             await a.until(2, Channel.CONSENSUS)
@@ -265,9 +271,9 @@ def test_a_peer_that_asks_without_pause_leaves_the_node_its_time(run: Any, is_me
     run(script())
 
 
-def test_connections_of_strangers_leave_nothing_in_memory(run: Any, crowded: None) -> None:
+def test_connections_of_outsiders_leave_nothing_in_memory(run: Any, crowded: None) -> None:
     def served() -> int:
-        return sum(isinstance(one, Accepted) for one in gc.get_objects())
+        return sum(isinstance(one, TLSServerConnection) for one in gc.get_objects())
 
     async def script() -> None:
         async with peers("a") as (a,):
@@ -289,9 +295,9 @@ def test_connections_of_strangers_leave_nothing_in_memory(run: Any, crowded: Non
 
 def test_processes_of_a_swarm_share_a_key_that_nobody_else_can_read(tmp_path: Path) -> None:
     path = tmp_path / "key"
-    key = shared_key(path)
+    key = load_or_create_shared_key(path)
     assert len(key) == 32
-    assert shared_key(path) == key != shared_key(tmp_path / "another")
+    assert load_or_create_shared_key(path) == key != load_or_create_shared_key(tmp_path / "another")
     assert path.stat().st_mode & 0o077 == 0
 
 

@@ -15,23 +15,23 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.docker.spec_fields import edit_field
+from simswarm.live.bind_mounts import list_node_directories
 from simswarm.live.docker_swarm.translation import Directory, Translator
-from simswarm.live.folders import folders_of
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.live.support import check_live
-from simswarm.scenario.loading.load import load_scenario, read
-from simswarm.swarm.agent.container import container_config
+from simswarm.live.support import check_live_support
+from simswarm.scenario.loading.load import load_scenario, read_scenario
+from simswarm.swarm.agent.container import build_container_config
 from simswarm.swarm.base.engine import CreateContainer, Done, Failed, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
 from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec
 from simswarm.swarm.wire import control
-from simswarm.worlds.live.container_settings import CARRIED_OUT_BY_NODES, LEFT_OUT, PASSED_ON
+from simswarm.worlds.live.container_settings import HANDLED_BY_NODES, LEFT_OUT, PASSED_TO_ENGINE
 from simswarm.worlds.live.docker import DockerEngine
 
 PLAIN = TaskSpec(ContainerSpec("plain"))
-LISTED = [*PASSED_ON, *CARRIED_OUT_BY_NODES, *LEFT_OUT]
+LISTED = [*PASSED_TO_ENGINE, *HANDLED_BY_NODES, *LEFT_OUT]
 EXAMPLES: dict[Any, Any] = {str: "x", bool: True, int: 10**7, tuple: ("x",)}
 EXAMPLES |= {
     "health": HealthCheck(("CMD", "true")),
@@ -74,7 +74,7 @@ class RecordingClient(docker.APIClient):
 def create(spec: TaskSpec, *, allowed: bool) -> tuple[Any, Any]:
     """Return the outcome of creating a task's container, and the request to the engine."""
     task = Task("t", spec, "s", "web", TaskStatus(TaskState.NEW), TaskState.RUNNING)
-    command = CreateContainer(container_config(task, NodeDescription("m1")))
+    command = CreateContainer(build_container_config(task, NodeDescription("m1")))
 
     async def created(client: RecordingClient) -> Any:
         engine = DockerEngine(client, "swarm", "m1")
@@ -108,7 +108,7 @@ def test_a_volume_in_memory_needs_no_permission() -> None:
     assert mount["VolumeOptions"] == {"DriverConfig": {"Options": options}}
 
 
-@pytest.mark.parametrize("field", PASSED_ON)
+@pytest.mark.parametrize("field", PASSED_TO_ENGINE)
 def test_a_field_that_is_passed_on_reaches_the_engine(field: str) -> None:
     outcome, request = create(changed(field), allowed=True)
     assert isinstance(outcome, Done)
@@ -135,9 +135,9 @@ def test_the_engine_is_not_asked_for_privileges_without_permission(spec: TaskSpe
 
 def problems(text: str, folder: Path, **options: Any) -> list[tuple[str, str]]:
     (folder / "x.yaml").write_text(f"simswarm: 1\nname: x\n{text}\n")
-    reading, wrong = read(folder / "x.yaml", {})
+    reading, wrong = read_scenario(folder / "x.yaml", {})
     assert reading is not None, wrong
-    found = check_live(reading, LiveOptions(**options), lambda image: image == "there")
+    found = check_live_support(reading, LiveOptions(**options), lambda image: image == "there")
     return [(problem.code, problem.message) for problem in found]
 
 
@@ -162,7 +162,7 @@ def test_images_privileges_and_mounts_are_found_in_every_spelling(
 ) -> None:
     (tmp_path / "stack.yml").write_text(SERVICES)
     found = dict(problems(text, tmp_path))
-    assert found["W404"].startswith("a stand-in runs in place of gone")
+    assert found["W404"].startswith("a stub runs in place of gone")
     assert found["E404"].endswith("capability CAP_SYS_ADMIN, bind mount /")
     assert "E404" in dict(problems(text, tmp_path, kind="docker"))
     assert "E404" not in dict(problems(text, tmp_path, allow_privileges=True))
@@ -196,22 +196,23 @@ def test_an_oom_score_is_reported(score: int, codes: set[str], tmp_path: Path) -
     ("setting", "words"),
     [
         ("volumes: ['/srv:/srv']", "mounts /srv from its host"),
-        ("logging: {driver: fluentd}", "its log driver fluentd reaches no server"),
+        ("logging: {driver: fluentd}", "its log driver fluentd can't reach a log server"),
     ],
 )
-def test_what_a_host_lacks_is_reported(setting: str, words: str, tmp_path: Path) -> None:
+def test_features_missing_on_a_host_are_reported(setting: str, words: str, tmp_path: Path) -> None:
     text = f"stack: {{services: {{web: {{image: there, {setting}}}}}}}"
     ((code, message),) = problems(text, tmp_path, allow_privileges=True)
     assert (code, words in message) == ("W401", True)
 
 
-def test_a_host_gets_the_folders_that_a_simulated_machine_has() -> None:
+def test_a_host_gets_the_directories_that_a_simulated_machine_has() -> None:
     scenario = load_scenario(
         "simswarm: 1\ncluster: {workers: 2, nodes: {w1: {folders: [/srv]}}}\n"
         "stack: {services: {db: {image: db, volumes: ['/srv/db:/a', '/opt/db:/b']}}}"
     )
     found = [
-        folders_of(node, scenario.cluster, scenario.stack[0].services) for node in ("w1", "w2")
+        list_node_directories(node, scenario.cluster, scenario.stack[0].services)
+        for node in ("w1", "w2")
     ]
     assert found == [("/srv", "/srv/db"), ("/opt/db",)]
 

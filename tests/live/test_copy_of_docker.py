@@ -51,7 +51,7 @@ def settled_tasks(host, wait):
     """Wait for the four tasks to run and all updates to end; return ids by service and slot."""
     with closing(docker.APIClient(host, version="1.41")) as client:
         for _ in range(300):
-            services = {one["ID"]: one for one in client.services()}
+            services = {service["ID"]: service for service in client.services()}
             tasks = client.tasks({"desired-state": "running"})
             current = [
                 task
@@ -59,7 +59,7 @@ def settled_tasks(host, wait):
                 for task in client.tasks({"service": id, "_up-to-date": "true"})
                 if task["Status"]["State"] == task["DesiredState"] == "running"
             ]
-            states = {one.get("UpdateStatus", {}).get("State") for one in services.values()}
+            states = {service.get("UpdateStatus", {}).get("State") for service in services.values()}
             if (
                 len(current) == 4
                 and tasks_of(tasks) == tasks_of(current)

@@ -9,19 +9,19 @@ import time
 
 import pytest
 
-from simswarm.docker.api import answers
-from simswarm.docker.api.object_json import node_json
-from simswarm.docker.api.service_json import service_json, spec_json, task_json
+from simswarm.docker.api import responses
+from simswarm.docker.api.object_json import node_to_json
+from simswarm.docker.api.service_json import service_spec_to_json, service_to_json, task_to_json
 from simswarm.docker.client import parse
-from simswarm.docker.errors import daemon_error
-from simswarm.docker.units import moment
+from simswarm.docker.errors import format_daemon_error
+from simswarm.docker.units import format_api_timestamp
 from simswarm.live.docker_swarm import limits
 from simswarm.live.docker_swarm.history import History, Snapshot
 from simswarm.live.docker_swarm.polling import PERIOD, Poller
-from simswarm.live.docker_swarm.translation import Directory, network_body, read_logs
+from simswarm.live.docker_swarm.translation import Directory, encode_network_request, read_logs
 from simswarm.live.options import LiveOptions
-from simswarm.live.session import play_live
-from simswarm.live.supervisor.following import LONGEST_SILENCE, Unobserved
+from simswarm.live.session import run_live
+from simswarm.live.supervisor.following import LONGEST_SILENCE, ObservationLostError
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.committed import CommittedState
@@ -43,8 +43,8 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.wire.logs import LogsEnded
-from simswarm.worlds.live.guest.engine_roles import read_roles
-from simswarm.worlds.live.guest.orders import LoggedRole
+from simswarm.worlds.live.guest.commands import LoggedRole
+from simswarm.worlds.live.guest.engine_roles import read_raft_role_changes
 
 WEB = ServiceSpec("web", TaskSpec(ContainerSpec("web:1")))
 
@@ -69,8 +69,8 @@ def scenario_of(tmp_path, text):
     ],
 )
 def test_a_spec_that_is_read_and_sent_back_is_unchanged(flags):
-    sent = spec_json(parse(f"service create --name web {flags} web:1").command.spec)
-    assert spec_json(answers.read_service_spec(json.loads(json.dumps(sent)))) == sent
+    sent = service_spec_to_json(parse(f"service create --name web {flags} web:1").command.spec)
+    assert service_spec_to_json(responses.read_service_spec(json.loads(json.dumps(sent)))) == sent
 
 
 @pytest.mark.parametrize(
@@ -81,14 +81,17 @@ def test_a_spec_that_is_read_and_sent_back_is_unchanged(flags):
         "swarm is not locked",
     ],
 )
-def test_an_error_keeps_the_words_of_the_engine(message):
-    assert daemon_error(answers.read_error(message)) == f"Error response from daemon: {message}"
+def test_an_error_keeps_the_engines_message(message):
+    assert (
+        format_daemon_error(responses.read_error(message))
+        == f"Error response from daemon: {message}"
+    )
 
 
 @pytest.mark.parametrize(("given", "sent"), [(None, "1450"), ("9000", "1450"), ("1200", "1200")])
 def test_an_overlay_gets_at_most_the_mtu_of_the_lan(given, sent):
     driver = given and Driver("overlay", ((MTU_OPTION, given),))
-    assert network_body(NetworkSpec("front", driver))["Options"] == {MTU_OPTION: sent}
+    assert encode_network_request(NetworkSpec("front", driver))["Options"] == {MTU_OPTION: sent}
 
 
 def test_logs_of_a_service_name_their_task():
@@ -110,10 +113,10 @@ def test_roles_are_read_from_complete_lines_of_the_log(tmp_path):
         'time="3" level=info msg="5c1a became leader at term 2" module=raft\n'
         'time="4" level=info msg="Stopping manager"'
     )
-    first = read_roles(log, 0)
+    first = read_raft_role_changes(log, 0)
     assert first.roles == (LoggedRole("1", "started", 0), LoggedRole("3", "leader", 2))
     log.write_text(log.read_text() + " module=node\n")
-    assert read_roles(log, first.position).roles == (LoggedRole("4", "stopped", 0),)
+    assert read_raft_role_changes(log, first.position).roles == (LoggedRole("4", "stopped", 0),)
 
 
 # ── snapshots ────────────────────────────────────────────────────────────────────────────────
@@ -122,17 +125,17 @@ def test_roles_are_read_from_complete_lines_of_the_log(tmp_path):
 def node(hostname="w1", version=1):
     description = NodeDescription(hostname)
     meta, status = Meta(version, SECOND, SECOND), NodeStatus(NodeState.READY)
-    return node_json(Node("n", NodeSpec(), meta, description, status))
+    return node_to_json(Node("n", NodeSpec(), meta, description, status))
 
 
 def service(id="s", at=2 * SECOND):
-    return service_json(Service(id, WEB, Meta(at // SECOND, at, at)))
+    return service_to_json(Service(id, WEB, Meta(at // SECOND, at, at)))
 
 
 def task(state, at):
     meta = Meta(at // SECOND, 3 * SECOND, at)
     status = TaskStatus(state)
-    return task_json(Task("t", WEB.task, "s", "web", status, TaskState.RUNNING, 1, "n", meta))
+    return task_to_json(Task("t", WEB.task, "s", "web", status, TaskState.RUNNING, 1, "n", meta))
 
 
 def committed(*snapshots):
@@ -175,7 +178,7 @@ def test_a_task_waits_for_the_name_of_its_node():
         Snapshot(tasks, [service()], [node("")]), Snapshot(tasks, [service()], [node(version=6)])
     )
     assert state.services_by_name["web"].settled
-    assert state.node_named("w1").occupied == 1
+    assert state.find_node("w1").occupied == 1
 
 
 def test_a_service_can_be_removed_and_created_again_between_two_snapshots():
@@ -190,13 +193,13 @@ class FakeManager:
 
     def __init__(self):
         self.api = self
-        self.roles = [LoggedRole(moment(MILLISECOND), "leader", 2)]
+        self.roles = [LoggedRole(format_api_timestamp(MILLISECOND), "leader", 2)]
 
-    async def read_roles(self):
+    async def read_raft_role_changes(self):
         roles, self.roles = self.roles, []
         return tuple(roles)
 
-    def from_wall(self, at):
+    def convert_wall_time(self, at):
         return at
 
     async def get(self, path):
@@ -226,14 +229,14 @@ def test_the_observed_time_waits_for_a_leader_that_hangs(run):
         assert await poll(poller, start) == start
         manager.hangs = True
         assert await poll(poller, start + PERIOD) == start
-        with pytest.raises(Unobserved, match="the leader m1 has not answered"):
+        with pytest.raises(ObservationLostError, match="the leader m1 has not responded"):
             await poll(poller, start + LONGEST_SILENCE + PERIOD)
 
     run(check())
 
 
 @pytest.mark.parametrize("fault", ["paused", "crashed", "deposed"])
-def test_the_observed_time_goes_on_without_a_working_leader(run, fault):
+def test_the_observed_time_continues_without_a_working_leader(run, fault):
     async def check():
         manager, start = FakeManager(), time.monotonic_ns()
         manager.hangs = True
@@ -241,8 +244,8 @@ def test_the_observed_time_goes_on_without_a_working_leader(run, fault):
         assert await poll(poller, start + SECOND) < start + SECOND
         manager.paused, manager.up = fault == "paused", fault != "crashed"
         if fault == "deposed":
-            manager.roles = [LoggedRole(moment(SECOND), "follower", 3)]
-        poller.stop_asking("m1")
+            manager.roles = [LoggedRole(format_api_timestamp(SECOND), "follower", 3)]
+        poller.cancel_snapshot("m1")
         await poll(poller, start + SECOND)
         assert await poll(poller, start + 2 * SECOND) == start + 2 * SECOND
 
@@ -267,7 +270,7 @@ def test_every_expectation_and_variable_was_considered():
     }
 
 
-def test_what_is_not_observed_never_passes(tmp_path):
+def test_an_unobserved_expectation_never_passes(tmp_path):
     text = """
 cluster: {managers: 1, workers: 0}
 events: [{at: 1s, crash: m1, for: 1s}]
@@ -281,10 +284,10 @@ expect:
 """
     runner = ScenarioRunner(scenario_of(tmp_path, text))
     expectations = runner.simulation.expectations
-    expectations.checkers = [*map(limits.observing, expectations.checkers)]
+    expectations.checkers = [*map(limits.restrict_to_observable, expectations.checkers)]
     results = runner.run().expectations
-    assert [one.verdict for one in results] == [*["undecided"] * 3, "fail", "pass"]
-    assert all(limits.NOT_OBSERVABLE in one.message for one in results[:3])
+    assert [result.verdict for result in results] == [*["undecided"] * 3, "fail", "pass"]
+    assert all(limits.NOT_OBSERVABLE in result.message for result in results[:3])
 
 
 @pytest.mark.parametrize(
@@ -302,8 +305,8 @@ expect:
         ("cluster: {nodes: {w1: {platform: arm64}}}", ["E402"]),
     ],
 )
-def test_what_docker_cannot_do_is_refused(tmp_path, text, codes):
-    findings = limits.docker_findings(scenario_of(tmp_path, text), ())
+def test_features_that_docker_does_not_support_are_refused(tmp_path, text, codes):
+    findings = limits.check_docker_swarm_support(scenario_of(tmp_path, text), ())
     assert [code for code, *_ in findings] == codes
 
 
@@ -330,10 +333,16 @@ expect:
   - {raft: {committed_lost: 0}}
 """
     folder = StateFolder("docker-test", tmp_path / "live")
-    done = play_live(scenario_of(tmp_path, text), folder, LiveOptions("docker"), print)
-    assert [one.verdict for one in done.expectations] == ["pass", "pass", "undecided"]
+    done = run_live(scenario_of(tmp_path, text), folder, LiveOptions("docker"), print)
+    assert [expectation.verdict for expectation in done.expectations] == [
+        "pass",
+        "pass",
+        "undecided",
+    ]
     assert done.result["live"]["kind"] == "docker"
     assert done.result["raft"]["leader"] == "m1"
-    changes = [one for one in done.records if one.kind == "task.state"]
-    assert [one.get("assigned") for one in changes if one.get("desired") == "shutdown"] == ["w1"]
+    changes = [record for record in done.records if record.kind == "task.state"]
+    assert [
+        change.get("assigned") for change in changes if change.get("desired") == "shutdown"
+    ] == ["w1"]
     assert not folder.exists

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.live.api.forwarding import engine_info
+from simswarm.live.api.forwarding import fetch_engine_info
 
 HEAD = b"HTTP/1.0 %d Status\r\nContent-Type: application/json\r\n\r\n"
 
@@ -18,7 +18,7 @@ def request_info(response):
         engine.sendall(response)
         engine.shutdown(socket.SHUT_WR)
         host = SimpleNamespace(name="m1", open_channel=lambda name: client)
-        return asyncio.run(engine_info(host))
+        return asyncio.run(fetch_engine_info(host))
 
 
 def test_the_response_is_decoded():
@@ -28,8 +28,8 @@ def test_the_response_is_decoded():
 @pytest.mark.parametrize(
     ("response", "status", "message"),
     [
-        (b"", 503, "The host of m1 is off"),
-        (HEAD % 200 + b'{"Na', 503, "The host of m1 is off"),
+        (b"", 503, "The host of m1 is powered off"),
+        (HEAD % 200 + b'{"Na', 503, "The host of m1 is powered off"),
         (HEAD % 500 + b'{"message": "no space"}\n', 500, "no space"),
     ],
 )

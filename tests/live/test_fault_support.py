@@ -1,4 +1,4 @@
-"""Every fault and setting of the network is acted by a live swarm, or refused."""
+"""A live swarm either applies or refuses each fault and network setting."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ import pytest
 
 from simswarm.live.fault_support import check_faults
 from simswarm.live.options import LiveOptions
-from simswarm.scenario.loading.load import read
+from simswarm.scenario.loading.load import read_scenario
 
 COLUMNS = (LiveOptions(), LiveOptions(kind="docker"), LiveOptions(engine="none"))
 
 
 def codes(text: str) -> tuple[str, ...]:
-    reading, wrong = read(f"simswarm: 1\n{text}\n", {})
+    reading, wrong = read_scenario(f"simswarm: 1\n{text}\n", {})
     assert reading is not None, wrong
     found = (check_faults(reading.scenario, options) for options in COLUMNS)
     return tuple(" ".join(code for code, *_ in findings) for findings in found)
@@ -38,7 +38,7 @@ def codes(text: str) -> tuple[str, ...]:
         ("link: {drop: AppendEntries}", ("E401",) * 3),
     ],
 )
-def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_act(action, expected):
+def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_apply(action, expected):
     assert codes(f"events: [{{at: 1s, {action}}}]") == expected
 
 
@@ -51,5 +51,5 @@ def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_act(action, expect
         ("nodes: {m1: {service_time: 1ms, clock: {skew: 1s}}}", ("E402 E402",) * 3),
     ],
 )
-def test_each_kind_of_swarm_refuses_the_settings_that_it_cannot_act(cluster, expected):
+def test_each_kind_of_swarm_refuses_the_settings_that_it_cannot_apply(cluster, expected):
     assert codes(f"cluster: {{{cluster}}}") == expected

@@ -16,9 +16,9 @@ from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.live.hosts.start import start_hosts
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.boot import DISK
-from simswarm.worlds.live.guest.lan import ROUND_TRIPS, lan_address, on_lan
+from simswarm.worlds.live.guest.lan import ROUND_TRIPS, lan_address, wrap_in_lan_namespace
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
 
@@ -42,19 +42,19 @@ def fleet(machine: MachineRecord) -> Iterator[Fleet]:
 def shell(fleet: Fleet, name: str, script: str) -> str:
     """Run a script with a host's disk and LAN, and return its output."""
     host = fleet.hosts[name]
-    command = on_lan("sh", "-c", f"cd {DISK}; {script}")
+    command = wrap_in_lan_namespace("sh", "-c", f"cd {DISK}; {script}")
     client = host.machine.client
     return str(client.exec_start(client.exec_create(host.container, command)).decode())
 
 
 def hit_b(fleet: Fleet, fault: LinkFault, *kinds: LinkKind) -> None:
     """Replace the faults of the link from a to b."""
-    faults = tuple(orders.IncomingFault(1, kind, fault) for kind in kinds)
-    fleet.ask("b", orders.UseFaults(faults), NoneType)
+    faults = tuple(commands.IncomingFault(1, kind, fault) for kind in kinds)
+    fleet.ask("b", commands.UseFaults(faults), NoneType)
 
 
 def round_trips(fleet: Fleet) -> list[float]:
-    return fleet.ask("a", orders.MeasureRoundTrips(2), list[float])
+    return fleet.ask("a", commands.MeasureRoundTrips(2), list[float])
 
 
 def is_refused(fleet: Fleet, port: int) -> bool:
@@ -63,8 +63,8 @@ def is_refused(fleet: Fleet, port: int) -> bool:
 
 
 def reboot_b(fleet: Fleet, lose: str) -> None:
-    fleet.ask("b", orders.PowerOff(lose), int)
-    fleet.hosts["b"].ask(orders.StartEngine(), str).result(120)
+    fleet.ask("b", commands.PowerOff(lose), int)
+    fleet.hosts["b"].ask(commands.StartEngine(), str).result(120)
 
 
 def test_links_fail_and_heal_and_a_power_loss_forgets_what_was_not_synced(fleet: Fleet) -> None:
@@ -73,7 +73,7 @@ def test_links_fail_and_heal_and_a_power_loss_forgets_what_was_not_synced(fleet:
     hit_b(fleet, LinkFault(latency=LATENCY), "overlay", "gossip")
     assert is_refused(fleet, 7946)
 
-    obstacle = fleet.ask("b", orders.SyncDisk(), str)
+    obstacle = fleet.ask("b", commands.SyncDisk(), str)
     shell(fleet, "b", "echo synced >lines; sync lines .; echo unsynced >>lines")
     reboot_b(fleet, "unsynced")
     kept = shell(fleet, "b", "cat lines").split()
@@ -88,12 +88,12 @@ def test_links_fail_and_heal_and_a_power_loss_forgets_what_was_not_synced(fleet:
 
 @pytest.mark.soak
 def test_only_a_power_loss_is_silent_and_a_lost_disk_keeps_its_images(fleet: Fleet) -> None:
-    fleet.ask("b", orders.PowerOff("nothing"), int)
+    fleet.ask("b", commands.PowerOff("nothing"), int)
     assert is_refused(fleet, 2377)
-    fleet.ask("b", orders.PowerOff("nothing", is_silent=True), int)
+    fleet.ask("b", commands.PowerOff("nothing", is_silent=True), int)
     assert not is_refused(fleet, 2377)
 
-    interrupted: Future[str] = fleet.hosts["b"].ask(orders.StartEngine(), str)
+    interrupted: Future[str] = fleet.hosts["b"].ask(commands.StartEngine(), str)
     reboot_b(fleet, "unsynced")
     assert interrupted.exception(120) is not None
 
@@ -106,7 +106,7 @@ def test_only_a_power_loss_is_silent_and_a_lost_disk_keeps_its_images(fleet: Fle
 
 
 @pytest.mark.soak
-def test_delayed_held_and_large_packets_of_an_overlay(fleet: Fleet) -> None:
+def test_an_overlay_handles_delayed_held_and_large_packets(fleet: Fleet) -> None:
     for name, own, other in (("a", 1, 2), ("b", 2, 1)):
         shell(
             fleet,

@@ -1,4 +1,4 @@
-"""Live runs whose machine fails: a full disk, killed processes, processes that stand still."""
+"""Live runs on a failing machine: a full disk, killed processes, and stalled processes."""
 
 from __future__ import annotations
 
@@ -18,27 +18,27 @@ from typing import Any, cast
 import pytest
 
 from simswarm.cli.app import run as simswarm
-from simswarm.live.keeper import LOG_FILE
-from simswarm.live.runner import naming_host_faults
-from simswarm.live.supervisor.following import LONGEST_SILENCE, TraceFollower, Unobserved
+from simswarm.live.runner import add_host_fault_to_errors
+from simswarm.live.supervisor.following import LONGEST_SILENCE, ObservationLostError, TraceFollower
 from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.watchdog import LOG_FILE
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.worlds.live.control import (
     Booted,
+    ControlCommand,
     Halted,
     Mark,
-    Order,
     ProcessConfig,
     Start,
-    line,
-    read_report,
-    write_config,
+    decode_report,
+    encode_config,
+    encode_line,
 )
 from simswarm.worlds.live.node_process import STOPPED, TRACE_FAILED
-from simswarm.worlds.live.traces import Reached, TraceReader, TraceWriter
+from simswarm.worlds.live.traces import TraceReader, TraceWriter, Watermark
 
 BREAKS = """
 simswarm: 1
@@ -109,7 +109,7 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
     address = str(tmp_path / "control")
     node = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
     config = ProcessConfig("x", node, str(tmp_path), address, "none", "normal")
-    (tmp_path / "config.json").write_bytes(write_config(config))
+    (tmp_path / "config.json").write_bytes(encode_config(config))
     command = [
         sys.executable,
         "-m",
@@ -122,20 +122,20 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
     resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (0, 0))
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(address)
-        connection.sendall(line(Mark()))
+        connection.sendall(encode_line(Mark()))
         with connection.makefile("rb") as reports:
-            said = [read_report(text) for text in reports][-1]
+            said = [decode_report(text) for text in reports][-1]
     assert process.wait(60) == TRACE_FAILED
     assert isinstance(said, Halted)
     assert "trace.ndjson: File too large" in said.reason
 
 
 @pytest.mark.parametrize("order", [Start(()), Mark()], ids=["booted", "not booted"])
-def test_a_node_that_is_stopped_ends_in_good_order(tmp_path: Path, order: Order) -> None:
+def test_a_node_that_is_stopped_exits_cleanly(tmp_path: Path, order: ControlCommand) -> None:
     address = str(tmp_path / "control")
     node = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
     config = ProcessConfig("x", node, str(tmp_path), address, "none", "normal")
-    (tmp_path / "config.json").write_bytes(write_config(config))
+    (tmp_path / "config.json").write_bytes(encode_config(config))
     command = [
         sys.executable,
         "-m",
@@ -146,18 +146,18 @@ def test_a_node_that_is_stopped_ends_in_good_order(tmp_path: Path, order: Order)
         wait_until(Path(address).exists)
         with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(address)
-            connection.sendall(line(order))
+            connection.sendall(encode_line(order))
             with connection.makefile("rb") as reports:
                 assert reports.readline()
                 if isinstance(order, Start):
-                    assert isinstance(read_report(reports.readline()), Booted)
+                    assert isinstance(decode_report(reports.readline()), Booted)
                 process.terminate()  # with a supervisor that listens on
                 _, said = process.communicate(timeout=60)
     assert process.returncode == STOPPED, said
 
 
 @pytest.mark.slow
-def test_a_run_whose_trace_ends_early_has_no_verdict(live_run: Any) -> None:
+def test_a_run_with_a_truncated_trace_has_no_verdict(live_run: Any) -> None:
     run = live_run(BREAKS)
     run_pid = run.pid("w1")
     size = run.state.trace_file("w1").stat().st_size
@@ -165,7 +165,7 @@ def test_a_run_whose_trace_ends_early_has_no_verdict(live_run: Any) -> None:
     code, result = run.result()
     assert (code, result["verdict"]) == (3, "undecided")
     assert "can't write its trace" in result["live"]["undecided"]
-    assert [one["verdict"] for one in result["expectations"]] == ["undecided"]
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["undecided"]
 
 
 @pytest.mark.slow
@@ -174,12 +174,15 @@ def test_a_killed_node_is_restarted(live_run: Any) -> None:
     os.kill(run.pid("w1"), signal.SIGKILL)
     code, result = run.result()
     assert (code, result["verdict"]) == (0, "pass"), result
-    assert any("w1 died: its process was killed by SIGKILL" in one for one in result["warnings"])
+    assert any(
+        "w1 died: the node's process was killed by SIGKILL" in warning
+        for warning in result["warnings"]
+    )
     assert result["services"]["web"]["running"] == 3
 
 
 @pytest.mark.slow
-def test_a_run_is_judged_although_its_user_stops_a_node(live_run: Any) -> None:
+def test_a_run_is_evaluated_although_its_user_stops_a_node(live_run: Any) -> None:
     run = live_run(HOLDS)
     os.kill(run.pid("w2"), signal.SIGTERM)
     code, result = run.result()
@@ -198,7 +201,7 @@ class QuietHost:
     def silence(self, now: int) -> int:
         return self.quiet
 
-    def send(self, order: Order) -> None:
+    def send(self, order: ControlCommand) -> None:
         assert order == Mark()
 
 
@@ -209,14 +212,14 @@ def test_the_observed_time_waits_for_a_node_that_writes_nothing(tmp_path: Path) 
     host.quiet = 3 * SECOND
     following.read()
     assert following.observed_until(99) == 5
-    writer.add(Reached(42))
+    writer.add(Watermark(42))
     writer.close()
     host.quiet = 0
     following.read()
     assert following.observed_until(99) == 42
-    assert disturbances == ["w1 was stalled for 3.0 s: its disk or its process"]
+    assert disturbances == ["w1 was stalled for 3.0 s by a slow disk or a blocked process"]
     host.quiet = LONGEST_SILENCE + 1
-    with pytest.raises(Unobserved, match="w1 has written nothing to its trace for 30 s"):
+    with pytest.raises(ObservationLostError, match="w1 has written nothing to its trace for 30 s"):
         following.read()
     reader.close()
 
@@ -245,14 +248,14 @@ def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
         ]
     finally:
         assert simswarm(["live", "down"]) == 0
-    assert state.keepers() == []
+    assert state.find_watchdog_pids() == []
     assert state.processes() == {}
 
 
-def test_a_swarm_that_does_not_come_up_names_what_the_machine_did() -> None:
+def test_a_swarm_that_does_not_come_up_reports_the_machines_fault() -> None:
     world = SimpleNamespace(last_host_fault="m1 waited 1.0 s for a file descriptor")
     with (
         pytest.raises(FormationFailed, match=r"nobody joined \(perhaps because m1 waited"),
-        naming_host_faults(cast("Any", world)),
+        add_host_fault_to_errors(cast("Any", world)),
     ):
         raise FormationFailed("nobody joined")

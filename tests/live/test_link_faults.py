@@ -1,4 +1,4 @@
-"""Faults of links between hosts: the orders, the rules of the kernel, and the relay."""
+"""Link faults between hosts: the commands, the kernel's rules, and the relay."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from itertools import groupby
 
 import pytest
 
-from simswarm.live.hosts.links import Links, measured_pairs
+from simswarm.live.hosts.links import Links, list_latency_probe_pairs
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.guest.faults import relay_ruleset, ruleset
-from simswarm.worlds.live.guest.orders import IncomingFault
-from simswarm.worlds.live.guest.relay import ShapedLink, kind_of
+from simswarm.worlds.live.guest.commands import IncomingFault
+from simswarm.worlds.live.guest.faults import build_relay_ruleset, build_ruleset
+from simswarm.worlds.live.guest.relay import ShapedLink, classify_packet
 from simswarm.worlds.sim.distributions import MILLION, Fixed
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault, NetworkFaults
 from simswarm.worlds.sim.network.profiles import LinkProfile, lan, wan
@@ -28,13 +28,13 @@ TCP, UDP, ICMP = 6, 17, 1
 def test_a_one_way_fault_of_one_kind_goes_only_to_the_host_that_receives():
     faults, links = NetworkFaults(), Links(PLAN, lan())
     faults.shape(["w1"], ["w2"], CUT, oneway=True, only=("gossip",))
-    assert {name: list(links.incoming(faults, name)) for name in PLAN.names} == {
+    assert {name: list(links.list_incoming_faults(faults, name)) for name in PLAN.names} == {
         "m1": [],
         "w1": [],
         "w2": [IncomingFault(2, "gossip", CUT)],
     }
     faults.heal_all()
-    assert list(links.incoming(faults, "w2")) == []
+    assert list(links.list_incoming_faults(faults, "w2")) == []
 
 
 def test_the_network_between_zones_adds_to_faults():
@@ -42,23 +42,23 @@ def test_the_network_between_zones_adds_to_faults():
     faults, links = NetworkFaults(), Links(PLAN, profile, {"m1": "x", "w1": "x", "w2": "y"})
     faults.shape(["w2"], ["m1"], LinkFault(latency=SECOND), oneway=False)
     both = LinkFault(latency=SECOND, loss=wan().link.loss)
-    assert list(links.incoming(faults, "m1")) == [
+    assert list(links.list_incoming_faults(faults, "m1")) == [
         IncomingFault(3, kind, both, wan().link.latency) for kind in LINK_KINDS
     ]
 
 
 def test_a_latency_that_the_machines_have_anyway_is_not_added_again():
     links = Links(PLAN, replace(lan(), link=LinkProfile(Fixed(5 * MILLISECOND))))
-    links.use_own_latency("m1", "w1", 4800 * MICROSECOND)
-    links.use_own_latency("m1", "w2", 100 * MICROSECOND)
-    found = list(links.incoming(NetworkFaults(), "m1"))
+    links.set_measured_latency("m1", "w1", 4800 * MICROSECOND)
+    links.set_measured_latency("m1", "w2", 100 * MICROSECOND)
+    found = list(links.list_incoming_faults(NetworkFaults(), "m1"))
     assert {one.peer for one in found} == {3}
     assert ShapedLink(found[0], random.Random(1)).delays(100, 0) == [4900 * MICROSECOND]
 
 
 def test_round_trips_are_measured_within_and_between_machines():
-    assert list(measured_pairs(PLAN)) == [("m1", "w2"), ("m1", "w1")]
-    assert list(measured_pairs(HostPlan((A, B), ("m1",), "bookworm"))) == []
+    assert list(list_latency_probe_pairs(PLAN)) == [("m1", "w2"), ("m1", "w1")]
+    assert list(list_latency_probe_pairs(HostPlan((A, B), ("m1",), "bookworm"))) == []
 
 
 def chain(text: str, name: str) -> list[str]:
@@ -67,7 +67,7 @@ def chain(text: str, name: str) -> list[str]:
 
 
 def test_the_kernel_cuts_loses_and_limits_packets_by_their_kind():
-    text = ruleset(
+    text = build_ruleset(
         [
             IncomingFault(1, "raft", CUT),
             IncomingFault(2, "gossip", LinkFault(loss=300_000)),
@@ -88,7 +88,9 @@ def test_only_peers_with_a_delay_pass_the_relay():
         IncomingFault(2, "raft", LinkFault(loss=5, mtu=300)),
         IncomingFault(3, "gossip", LinkFault(latency=1)),
     ]
-    redirected = [rule for rule in chain(relay_ruleset(faults), "incoming") if " set " in rule]
+    redirected = [
+        rule for rule in chain(build_relay_ruleset(faults), "incoming") if " set " in rule
+    ]
     assert redirected == ["udp dport 14789 @th,208,16 3 udp dport set 14790"]
 
 
@@ -111,8 +113,8 @@ def packet(protocol: int, source: int, target: int, fragment: int = 0) -> bytes:
         (packet(UDP, 2377, 2377, fragment=180), None),
     ],
 )
-def test_the_relay_tells_kinds_of_packets_by_their_ports(data, kind):
-    assert kind_of(data) == kind
+def test_the_relay_classifies_packets_by_port(data, kind):
+    assert classify_packet(data) == kind
 
 
 def delays(fault: LinkFault, count: int) -> list[list[int]]:

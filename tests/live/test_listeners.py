@@ -1,4 +1,4 @@
-"""Listeners keep their limits, and notes that repeat are counted."""
+"""Listeners enforce their connection limits, and repeated notes are counted."""
 
 from __future__ import annotations
 

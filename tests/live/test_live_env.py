@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as simswarm
-from simswarm.live.supervisor.processes import api_processes
+from simswarm.live.supervisor.processes import find_api_processes
 from simswarm.live.supervisor.state import StateFolder
 
 STACK = """
@@ -29,8 +29,8 @@ docker node ls --format '{{.Hostname}} {{.Status}}' | sort
 docker stack deploy --resolve-image never -c stack.yml shop >/dev/null
 docker service update --quiet --update-monitor 1s --image nobody/has-this:2 shop_web
 docker service ls --format '{{.Name}} {{.Replicas}} {{.Image}}'
-docker exec "$(docker ps --quiet | head -n 1)" /.stand-in/bin/busybox cat /run/secrets/word
-docker service create --cap-add SYS_ADMIN nobody/has-this:1 2>&1 | grep -o 'power over'
+docker exec "$(docker ps --quiet | head -n 1)" /.stub/bin/busybox cat /run/secrets/word
+docker service create --cap-add SYS_ADMIN nobody/has-this:1 2>&1 | grep -o 'privileged access'
 docker service logs shop_web >/dev/null
 docker stack rm shop >/dev/null 2>&1
 docker service ls --quiet
@@ -62,15 +62,15 @@ def test_the_docker_client_deploys_a_stack(
         "shop_web",
         "shop_web 2/2 nobody/has-this:2",
         "swordfish",
-        "power over",
+        "privileged access",
     ], session.stderr
     assert session.returncode == 0, session.stderr
-    assert api_processes(label) == {}
+    assert find_api_processes(label) == {}
 
 
 def test_a_swarm_without_hosts_has_no_engine_api(tmp_path: Path, capsys: Any) -> None:
     StateFolder("default", tmp_path).create("none")
     assert simswarm(["live", "env", "--dir", str(tmp_path)]) == 6
     printed = capsys.readouterr()
-    assert "`simswarm serve` has an Engine API" in printed.err
+    assert "`simswarm serve` provides a simulated Engine API" in printed.err
     assert printed.out == "false\n", "`eval` must fail, so that no deploy follows it"

@@ -1,4 +1,4 @@
-"""A live swarm's folder, the system's chance, orders and reports."""
+"""A live swarm's state directory, the system RNG, commands and reports."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ from simswarm.worlds.live.control import (
     AllowPrivileges,
     CancelCall,
     ClientCall,
+    ControlCommand,
     Links,
     Listening,
     Moved,
-    Order,
     Start,
     Stop,
-    line,
-    read_order,
-    read_report,
+    decode_command,
+    decode_report,
+    encode_line,
 )
 from simswarm.worlds.live.system import SystemEntropy
 from simswarm.worlds.sim.network.faults import LinkFault
 
 PLACES = (("m1", ("127.0.0.1", 4242)),)
-ORDERS: list[Order] = [
+ORDERS: list[ControlCommand] = [
     Start(PLACES),
     Moved(PLACES),
     Links((("m2", LinkFault(loss=7, latency=5)),)),
@@ -50,21 +50,21 @@ ORDERS: list[Order] = [
 
 
 @pytest.mark.parametrize("order", ORDERS)
-def test_orders_are_lines_that_read_back(order: Order) -> None:
-    text = line(order)
+def test_commands_are_encoded_as_lines_and_round_trip(order: ControlCommand) -> None:
+    text = encode_line(order)
     assert text.count(b"\n") == 1
-    assert read_order(text) == order
+    assert decode_command(text) == order
 
 
 def test_reports_read_back_and_nonsense_is_refused() -> None:
     report = Listening("m1", 7, ("127.0.0.1", 1), False)
-    assert read_report(line(report)) == report
-    for text in (b"", b"{", b'["nothing"]', line(report)):
+    assert decode_report(encode_line(report)) == report
+    for text in (b"", b"{", b'["nothing"]', encode_line(report)):
         with pytest.raises(RemoteProtocolError):
-            read_order(text)
+            decode_command(text)
 
 
-def test_a_folder_is_claimed_once_and_remembers(tmp_path: Path) -> None:
+def test_a_directory_is_claimed_once_and_remembers(tmp_path: Path) -> None:
     state = StateFolder("x", tmp_path)
     assert not state.exists
     with pytest.raises(NotFound):
@@ -83,13 +83,13 @@ def test_a_folder_is_claimed_once_and_remembers(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["", "../up", "a/b", ".hidden", "x" * 60])
-def test_a_name_that_is_no_folder_is_refused(tmp_path: Path, name: str) -> None:
+def test_a_name_that_is_no_directory_is_refused(tmp_path: Path, name: str) -> None:
     with pytest.raises(InvalidSpec):
         StateFolder(name, tmp_path)
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can give a folder away")
-def test_the_folder_of_another_user_is_left_alone(tmp_path: Path) -> None:
+def test_the_directory_of_another_user_is_left_alone(tmp_path: Path) -> None:
     state = StateFolder("x", tmp_path)
     state.create("none")
     os.chown(state.path, 12345, 12345)
@@ -100,18 +100,18 @@ def test_the_folder_of_another_user_is_left_alone(tmp_path: Path) -> None:
     assert state.exists
 
 
-def test_a_folder_whose_claim_was_interrupted_can_be_taken_down(tmp_path: Path) -> None:
+def test_a_directory_whose_claim_was_interrupted_can_be_taken_down(tmp_path: Path) -> None:
     (tmp_path / "x").mkdir()
     assert take_down(StateFolder("x", tmp_path)).processes == 0
     assert not (tmp_path / "x").exists()
 
 
 @given(st.integers(-1000, 1000), st.integers(0, 1000))
-def test_the_systems_integers_are_in_range(low: int, span: int) -> None:
+def test_the_system_rng_returns_integers_in_range(low: int, span: int) -> None:
     assert low <= SystemEntropy().integer(low, low + span) <= low + span
 
 
-def test_the_system_chooses_and_shuffles_everything_there_is() -> None:
+def test_the_system_rng_can_choose_and_shuffle_every_element() -> None:
     entropy = SystemEntropy().fork("any")
     drawn = Counter(entropy.choice("abc") for _ in range(600))
     assert min(drawn.values()) > 100
@@ -147,7 +147,7 @@ def test_a_stopped_node_is_remembered_until_it_is_started(tmp_path: Path) -> Non
     assert not state.is_stopped("m1")
 
 
-def test_a_node_that_keeps_dying_is_started_ever_later() -> None:
+def test_a_node_that_keeps_dying_is_restarted_with_backoff() -> None:
     restarts, now = Restarts(), 0
     delays = []
     for _ in range(8):

@@ -1,7 +1,8 @@
-"""Whole live swarms: processes, sockets and files; containers where there is an engine.
+"""End-to-end tests of live swarms, with real containers if a Docker engine is available.
 
-A live run ends when all is decided. So `within` says here when to give up, far beyond what any of
-hundreds of simulated seeds needs: how long things take is judged there, not on a busy machine.
+A live run ends once all expectations are decided. So `within` is only a timeout here, far longer
+than any of hundreds of simulated seeds needs. Timing is checked in simulation, not on a busy
+machine.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.live.hosts.fleet import Fleet
-from simswarm.live.hosts.image import host_image
+from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.live.support import check_live
+from simswarm.live.support import check_live_support
 from simswarm.runner.runner import play
-from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.scenario.loading.load import load_scenario, read_scenario
+from simswarm.worlds.live.guest.commands import KeepRunning
 from simswarm.worlds.live.guest.lan import lan_address
-from simswarm.worlds.live.guest.orders import Keep
 from tests.live.supervisors import Supervisor
 
 FAST = "{managers: 3, workers: 2, raft: {tick: 100ms}, dispatcher_heartbeat: 1s}"
@@ -108,7 +109,7 @@ def test_a_swarm_of_processes_comes_up_and_goes_away(here: Path, capsys: Any) ->
     assert simswarm(["live", "down"]) == 6
 
 
-def test_a_state_folder_that_can_not_be_made_is_named(here: Path, capsys: Any) -> None:
+def test_a_state_directory_that_cannot_be_made_is_named(here: Path, capsys: Any) -> None:
     (here / "file").touch()
     assert simswarm(["live", "up", "--engine", "none", "--dir", "file/live"]) == 2
     assert "file/live: Not a directory" in capsys.readouterr().err
@@ -129,14 +130,14 @@ def test_a_scenario_runs_on_a_swarm_that_is_up_and_leaves_it_up(here: Path, caps
     assert simswarm(["live", "up", "--engine", "none"]) == 0
     words = ["live", "run", "--engine", "none", "--format", "json"]
     assert simswarm([*words, write(here, SHORT.replace("WORKERS", "1"))]) == 6
-    assert "it has 2 workers, the scenario needs 1" in capsys.readouterr().err
+    assert "the swarm has 2 workers, but the scenario needs 1" in capsys.readouterr().err
     file = write(here, SHORT.replace("WORKERS", "2"))
     assert simswarm([*words, file]) == 0
     result = json.loads(capsys.readouterr().out)
     assert result["verdict"] == "pass"
     assert result["services"]["web"]["running"] == 2
     assert simswarm([*words, file]) == 6
-    assert "has services already (web)" in capsys.readouterr().err
+    assert "already has services (web)" in capsys.readouterr().err
     assert len(StateFolder("default").processes()) == 5
     assert simswarm(["live", "down", "--keep"]) == 0
     assert StateFolder("default").processes() == {}
@@ -160,7 +161,9 @@ def test_logs_of_a_live_service_come_from_all_its_nodes(here: Path, capsys: Any)
     file = write(here, LOGS)
     assert simswarm(["live", "run", file, "--engine", "none", "--trace", "t.ndjson"]) == 0
     records = [json.loads(line) for line in (here / "t.ndjson").read_text().splitlines()]
-    (call,) = [one for one in records if one["kind"] == "call" and "logs" in one["method"]]
+    (call,) = [
+        record for record in records if record["kind"] == "call" and "logs" in record["method"]
+    ]
     assert call["error"] is None
     lines = sorted(call["result"].splitlines())
     assert lines == [f"web.0@{node}    | started" for node in ("m1", "w1", "w2")]
@@ -172,9 +175,11 @@ def test_pauses_partitions_and_links_do_what_they_do_in_simulation(here: Path, c
     assert play(load_scenario(file)).verdict == "pass"
     assert simswarm(["live", "run", file, "--engine", "none", "--format", "json"]) == 0
     result = json.loads(capsys.readouterr().out)
-    assert [one["verdict"] for one in result["expectations"]] == ["pass"] * 4
-    assert all(not one["violations"] for one in result["invariants"])
-    assert all(one["checked"] for one in result["invariants"] if "Raft" in one["name"])
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["pass"] * 4
+    assert all(not invariant["violations"] for invariant in result["invariants"])
+    assert all(
+        invariant["checked"] for invariant in result["invariants"] if "Raft" in invariant["name"]
+    )
     assert_nothing_left(here)
 
 
@@ -200,9 +205,9 @@ def test_machines_join_and_leave_and_change_their_roles(here: Path, capsys: Any)
     file = write(here, MEMBERS)
     assert simswarm(["live", "run", file, "--engine", "none", "--format", "json"]) == 0
     result = json.loads(capsys.readouterr().out)
-    assert [one["verdict"] for one in result["expectations"]] == ["pass"] * 3
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["pass"] * 3
     assert result["raft"]["members"] == ["m1", "m2"]
-    assert all(not one["violations"] for one in result["invariants"])
+    assert all(not invariant["violations"] for invariant in result["invariants"])
     assert_nothing_left(here)
 
 
@@ -222,13 +227,13 @@ expect:
 
 
 @pytest.mark.slow
-def test_the_last_manager_goes_on_alone(here: Path, capsys: Any) -> None:
+def test_the_last_manager_can_force_a_new_cluster(here: Path, capsys: Any) -> None:
     file = write(here, ALONE)
     assert simswarm(["live", "run", file, "--engine", "none", "--format", "json"]) == 0
     result = json.loads(capsys.readouterr().out)
-    assert [one["verdict"] for one in result["expectations"]] == ["pass"] * 2
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["pass"] * 2
     assert result["raft"]["members"] == ["m3"]
-    assert all(not one["violations"] for one in result["invariants"])
+    assert all(not invariant["violations"] for invariant in result["invariants"])
     assert_nothing_left(here)
 
 
@@ -246,13 +251,19 @@ def test_six_replicas_survive_the_leader_and_a_worker_with_the_verdicts_of_the_s
     captured = capsys.readouterr()
     assert code == 0, captured.err
     result = json.loads(captured.out)
-    found = [(one["name"], one["verdict"]) for one in result["expectations"]]
-    assert found == [(one.name, one.verdict) for one in simulated.expectations]
+    found = [
+        (expectation["name"], expectation["verdict"]) for expectation in result["expectations"]
+    ]
+    assert found == [
+        (expectation.name, expectation.verdict) for expectation in simulated.expectations
+    ]
     records = [json.loads(line) for line in trace.read_text().splitlines()]
-    started = [one for one in records if one["kind"] == "engine.container"]
+    started = [record for record in records if record["kind"] == "engine.container"]
     assert {one["image"] for one in started} == {"shop/web:1"}
     # A host without power reports no `die`: the record of its crash ends its containers.
-    crashes = {one["node"]: one["t"] for one in records if one["kind"] == "process.crash"}
+    crashes = {
+        record["node"]: record["t"] for record in records if record["kind"] == "process.crash"
+    }
     assert crashes.keys() == {"m1", "w2"}
     for node, at in crashes.items():
         before = [one["action"] for one in started if one["node"] == node and one["t"] < at]
@@ -278,7 +289,7 @@ def wait_for(state: StateFolder, processes: int) -> None:
         time.sleep(0.02)
 
 
-def test_what_a_killed_supervisor_left_goes_away_with_down(here: Path, capsys: Any) -> None:
+def test_down_cleans_up_after_a_killed_supervisor(here: Path, capsys: Any) -> None:
     state = StateFolder("default")
     supervisor = start(here, "live", "up", "--engine", "none", "--workers", "0")
     wait_for(state, 2)
@@ -302,7 +313,7 @@ until: 1h
 def assert_undecided(supervisor: Supervisor, reason: str) -> None:
     result = supervisor.result
     assert result["verdict"] == "undecided"
-    assert [one["verdict"] for one in result["expectations"]] == ["undecided"]
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["undecided"]
     assert reason in result["live"]["undecided"]
     assert Path(result["bundle"]).is_file()
 
@@ -397,7 +408,7 @@ def test_hosts_are_confined_and_a_lost_one_leaves_the_run_undecided(
 
         engine.kill(f"simswarm-{label}-w1")
         assert supervisor.wait() == 3, supervisor.messages
-    assert_undecided(supervisor, "the stream to host w1 was lost")
+    assert_undecided(supervisor, "the connection to host w1 was lost")
     assert "neither encrypted nor authenticated" in supervisor.messages
     assert_nothing_left(here)
     assert_no_hosts_left(engine, label, hosts)
@@ -423,9 +434,11 @@ def test_a_host_ends_itself_without_a_supervisor_unless_it_is_kept(
         client, command = connected.client, ["/opt/simswarm/bin/python", "-c", IMPATIENT_AGENT]
         client.create_container = functools.partial(client.create_container, command=command)
         for name in plan.names:
-            connected.start_host(label, plan, name, host_image(connected, plan.release, print))
+            connected.start_host(
+                label, plan, name, ensure_host_image(connected, plan.release, print)
+            )
         with contextlib.closing(Fleet(label, plan)) as fleet:
-            fleet.ask("kept", Keep(), NoneType)
+            fleet.ask("kept", KeepRunning(), NoneType)
             time.sleep(12)
             assert len(hosts_of(engine, label)) == 2
         engine.wait(fleet.hosts["orphan"].container, condition="removed", timeout=120)
@@ -454,7 +467,7 @@ def test_an_engine_starts_although_its_containerd_is_slow(
     label, plan = f"test-{uuid4().hex}", HostPlan((machine,), ("m1",), "bookworm")
     with Machine(machine) as connected, contextlib.ExitStack() as cleanup:
         cleanup.callback(connected.remove_hosts, label)
-        connected.start_host(label, plan, "m1", host_image(connected, plan.release, print))
+        connected.start_host(label, plan, "m1", ensure_host_image(connected, plan.release, print))
         (host,) = hosts_of(engine, label)
         inside(engine, host, SLOW_CONTAINERD)
         cleanup.enter_context(contextlib.closing(Fleet(label, plan))).start_engines()
@@ -462,15 +475,15 @@ def test_an_engine_starts_although_its_containerd_is_slow(
 
 
 def problems(text: str, has_image: Any = None) -> list[tuple[str, int, int, str]]:
-    reading, wrong = read(text, {})
+    reading, wrong = read_scenario(text, {})
     assert reading is not None, wrong
     return [
         (one.code, one.line, one.column, one.message)
-        for one in check_live(reading, LiveOptions(), has_image)
+        for one in check_live_support(reading, LiveOptions(), has_image)
     ]
 
 
-def test_what_can_not_be_done_live_is_refused_with_its_place() -> None:
+def test_features_unsupported_live_are_refused_with_their_location() -> None:
     found = problems(
         """simswarm: 1
 name: x
@@ -500,7 +513,7 @@ events:
     ]
 
 
-def test_plugins_can_not_be_used_live() -> None:
+def test_plugins_cannot_be_used_live() -> None:
     found = problems("""simswarm: 1
 name: x
 cluster:
@@ -510,7 +523,7 @@ cluster:
     assert [(code, line) for code, line, _, _ in found] == [("E402", 4), ("E402", 5)]
 
 
-def test_live_check_says_what_is_refused_and_ends_in_6(here: Path, capsys: Any) -> None:
+def test_live_check_lists_refused_features_and_exits_with_6(here: Path, capsys: Any) -> None:
     file = write(here, "simswarm: 1\nname: x\ncluster: {network: wan}\n")
     assert simswarm(["live", "check", file, "--engine", "none"]) == 6
     out = capsys.readouterr().out

@@ -21,15 +21,22 @@ from simswarm.swarm.model.objects import Node, Service
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.raft import Role
 from simswarm.swarm.store import Change, Created, Deleted, Updated
-from simswarm.worlds.live.traces import Applied, Observed, Reached, Seen, TraceReader, TraceWriter
-from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
+from simswarm.worlds.live.traces import (
+    Applied,
+    Observed,
+    RaftActivityEntry,
+    TraceReader,
+    TraceWriter,
+    Watermark,
+)
+from simswarm.worlds.live.watch import RaftActivity, RaftBootEvent, RaftStepEvent, RaftWriteEvent
 
 SERVICE = Service("s1", ServiceSpec("web", TaskSpec(ContainerSpec("a:1"))))
 NODE = Node("n1", NodeSpec("m1"))
 CHANGES: tuple[Change, ...] = (Created(SERVICE), Updated(NODE, NODE), Deleted(SERVICE))
 
 
-def test_what_is_written_is_read_with_order_and_types(tmp_path: Path) -> None:
+def test_written_records_are_read_back_in_order_and_with_their_types(tmp_path: Path) -> None:
     writer, reader = TraceWriter(tmp_path / "trace"), TraceReader(tmp_path / "trace")
     fields: tuple[tuple[str, Any], ...] = (
         ("z", 1),
@@ -39,22 +46,22 @@ def test_what_is_written_is_read_with_order_and_types(tmp_path: Path) -> None:
         ("text", 'ü"\n'),
         ("share", 0.5),
     )
-    seen: list[RaftSeen] = [
-        RaftBooted((b"1", b"\xff")),
-        RaftWrote(WriteMode.APPEND, (b"\x00",)),
-        RaftStepped(7, Role.LEADER, 2),
+    seen: list[RaftActivity] = [
+        RaftBootEvent((b"1", b"\xff")),
+        RaftWriteEvent(WriteMode.APPEND, (b"\x00",)),
+        RaftStepEvent(7, Role.LEADER, 2),
     ]
     writer.add(Observed(5, "x.y", fields))
     writer.add(Applied(6, 17, CHANGES))
     for one in seen:
-        writer.add(Seen(7, one))
+        writer.add(RaftActivityEntry(7, one))
     assert reader.read() == []
     assert writer.waiting
     writer.flush()
     assert reader.read() == [
         Observed(5, "x.y", fields),
         Applied(6, 17, CHANGES),
-        *[Seen(7, one) for one in seen],
+        *[RaftActivityEntry(7, one) for one in seen],
     ]
     assert reader.read() == []
     reader.close()
@@ -79,11 +86,11 @@ def test_a_half_written_line_waits_for_its_rest(tmp_path: Path) -> None:
     "text",
     [b"nonsense", b"{}", b"[]", b'["reached"]', b'["raft",1,"!"]'],
 )
-def test_what_is_no_trace_is_refused(tmp_path: Path, text: bytes) -> None:
+def test_an_invalid_trace_is_refused(tmp_path: Path, text: bytes) -> None:
     path = tmp_path / "trace"
     path.write_bytes(text + b"\n")
     reader = TraceReader(path)
-    with pytest.raises(RemoteProtocolError, match="not a line of a trace"):
+    with pytest.raises(RemoteProtocolError, match="malformed trace line"):
         reader.read()
     reader.close()
 
@@ -118,14 +125,14 @@ def test_records_of_several_nodes_are_merged_by_time(world: LiveWorld) -> None:
     world.add_entry("m2", Observed(now + 5, "call", ()))
     world.add_entry("m2", Applied(now + 11, 3, CHANGES))
     world.add_entry("m3", Observed(now + 12, "expect", ()))
-    world.add_entry("m1", Seen(now + 13, RaftStepped(1, Role.FOLLOWER, 1)))
+    world.add_entry("m1", RaftActivityEntry(now + 13, RaftStepEvent(1, Role.FOLLOWER, 1)))
     world.env.run(until=now + 14)
     assert sink.log == [
         (5, "m2", "call"),
         (10, "m1", "event"),
         ("m2", 3),
         (12, "m3", "expect"),
-        ("m1", RaftStepped(1, Role.FOLLOWER, 1)),
+        ("m1", RaftStepEvent(1, Role.FOLLOWER, 1)),
     ]
 
 
@@ -184,17 +191,17 @@ def test_a_line_that_a_crash_cut_short_is_skipped(tmp_path: Path) -> None:
     path.write_bytes(whole + torn)
     reader = TraceReader(path)
     assert reader.read() == [Observed(1, "a", ())]
-    assert reader.is_torn
+    assert reader.ends_mid_line
     writer = TraceWriter(path)  # the next process of this node
     writer.add(Observed(3, "c", ()))
-    writer.add(Reached(4))
+    writer.add(Watermark(4))
     writer.close()
-    assert reader.read() == [Observed(3, "c", ()), Reached(4)]
-    assert not reader.is_torn
+    assert reader.read() == [Observed(3, "c", ()), Watermark(4)]
+    assert not reader.ends_mid_line
     reader.close()
 
 
-def test_a_trace_that_can_not_be_written_is_named(tmp_path: Path) -> None:
+def test_a_trace_that_cannot_be_written_is_named(tmp_path: Path) -> None:
     path = tmp_path / "trace"
     writer = TraceWriter(path)
     with open("/dev/full", "wb") as full:

@@ -1,4 +1,4 @@
-"""The `traffic` of live runs: what it needs of a swarm, and real requests on hosts."""
+"""`traffic` in live runs: its requirements, and real requests on hosts."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import itertools
 import pytest
 
 from simswarm.live.options import LiveOptions
-from simswarm.live.session import play_live
+from simswarm.live.session import run_live
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.live.support import check_live
+from simswarm.live.support import check_live_support
 from simswarm.live.tables import KnownTasks
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.runner.state.dependencies import called_virtual_ip
-from simswarm.runner.state.readiness import stale_tables
-from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.runner.state.dependencies import find_called_virtual_ip
+from simswarm.runner.state.readiness import describe_stale_tables
+from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 SHOP = """
@@ -65,10 +65,10 @@ expect: [{eventually: "flows.proxied.errors['timed out'] > 0"}]
 def test_a_virtual_ip_is_found_anywhere_behind_the_entry(applications, upstream, name):
     runner = ScenarioRunner(load_scenario(f"{SHOP}applications: {applications}\n"))
     runner.form()
-    assert called_virtual_ip(runner.simulation.view, "proxy", upstream) == name
+    assert find_called_virtual_ip(runner.simulation.view, "proxy", upstream) == name
 
 
-def test_trace_records_tell_when_the_tables_of_the_nodes_are_stale():
+def test_trace_records_show_when_the_tables_of_the_nodes_are_stale():
     events = "events: [{at: 1s, scale: {web: 5}}, {at: 6s, crash: w1}]"
     runner = ScenarioRunner(load_scenario(SHOP + events))
     view = runner.simulation.view
@@ -80,9 +80,11 @@ def test_trace_records_tell_when_the_tables_of_the_nodes_are_stale():
         for record in itertools.islice(runner.world.trace, applied, None):
             tasks.on_record(record)
         applied = len(runner.world.trace)
-        assert stale_tables(view) or not tasks.stale_tables()
-        seen.add(tasks.stale_tables()[3:].partition(" of ")[0])
-    assert seen == {"", "doesn't know all tasks", "still knows an old task"}
+        assert describe_stale_tables(view) or not tasks.describe_stale_tables()
+        seen.add(
+            tasks.describe_stale_tables().partition("'s gossip table ")[2].partition(" of ")[0]
+        )
+    assert seen == {"", "is missing a task", "has a stale task"}
 
 
 @pytest.mark.parametrize(
@@ -93,14 +95,14 @@ def test_trace_records_tell_when_the_tables_of_the_nodes_are_stale():
         (
             "traffic: [{to: web, rate: 101/s}]",
             "docker",
-            ["a live flow has at most 100 requests a second"],
+            ["the rate exceeds the live limit of 100 requests a second"],
         ),
         ("traffic: [{to: web, through: proxy, rate: 1/s, balancer: dns}]", "docker", []),
     ],
 )
 def test_only_what_a_live_client_cannot_do_is_refused(text, engine, messages):
-    reading, _ = read(f"simswarm: 1\n{text}\n", {})
-    found = check_live(reading, LiveOptions(engine=engine))
+    reading, _ = read_scenario(f"simswarm: 1\n{text}\n", {})
+    found = check_live_support(reading, LiveOptions(engine=engine))
     assert [problem.message for problem in found if problem.is_error] == messages
 
 
@@ -109,7 +111,7 @@ def test_only_what_a_live_client_cannot_do_is_refused(text, engine, messages):
 @pytest.mark.parametrize("kind", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
 def test_requests_succeed_from_the_start_until_a_power_loss_silences_them(machine, tmp_path, kind):
     folder = StateFolder("traffic", tmp_path)
-    run = play_live(load_scenario(ON_HOSTS), folder, LiveOptions(kind), print)
+    run = run_live(load_scenario(ON_HOSTS), folder, LiveOptions(kind), print)
     assert not [note for note in run.result["warnings"] if note.startswith("the run began")]
     errors = {flow["name"]: set(flow["errors"]) for flow in run.result["traffic"]}
     assert errors["proxied"] <= {"timed out"}

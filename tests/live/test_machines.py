@@ -13,14 +13,19 @@ from docker.errors import APIError
 
 from simswarm.live.hosts import image
 from simswarm.live.hosts.addresses import Addresses, choose_address
-from simswarm.live.hosts.choice import named_machine
-from simswarm.live.hosts.fitness import swarm_lacks, system_lacks
-from simswarm.live.hosts.machine import host_limits
-from simswarm.live.hosts.plan import HostPlan, MachineRecord, release_for, version_note
+from simswarm.live.hosts.choice import parse_machine_entry
+from simswarm.live.hosts.machine import compute_host_limits
+from simswarm.live.hosts.plan import (
+    HostPlan,
+    MachineRecord,
+    choose_debian_release,
+    describe_version_mismatch,
+)
+from simswarm.live.hosts.requirements import find_swarm_problems, find_system_problems
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.contexts import LOCAL_SOCKET
-from simswarm.worlds.live.interrupts import one_interrupt
+from simswarm.worlds.live.interrupts import raise_on_first_interrupt_only
 from tests.live.two_machines import write_context
 
 GIB = 1 << 30
@@ -46,15 +51,15 @@ def contexts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_only_the_option_leads_to_another_machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert named_machine("").url == LOCAL_SOCKET
-    assert named_machine("production").url == "ssh://root@10.1.1.1"
+    assert parse_machine_entry("").url == LOCAL_SOCKET
+    assert parse_machine_entry("production").url == "ssh://root@10.1.1.1"
     for url in ("tcp://10.1.1.1:2376", "ssh://lab", "tcp://127.0.0.1:2375"):
         monkeypatch.setenv("DOCKER_HOST", url)
         with pytest.raises(Unavailable, match="--on default"):
-            named_machine("")
-        assert named_machine("default").url == url
+            parse_machine_entry("")
+        assert parse_machine_entry("default").url == url
     monkeypatch.setenv("DOCKER_HOST", "unix:///run/other.sock")
-    assert named_machine("").url == "unix:///run/other.sock"
+    assert parse_machine_entry("").url == "unix:///run/other.sock"
 
 
 def test_the_socket_of_a_live_swarm_is_no_machine(
@@ -68,15 +73,15 @@ def test_the_socket_of_a_live_swarm_is_no_machine(
         monkeypatch.setenv("DOCKER_HOST", url)
         for entry in ("", "default"):
             with pytest.raises(Unavailable, match="socket of a live swarm"):
-                named_machine(entry)
+                parse_machine_entry(entry)
         monkeypatch.setenv("SIMSWARM_LIVE_HOST", url)
-        assert named_machine("").url == named_machine("default").url == LOCAL_SOCKET
+        assert parse_machine_entry("").url == parse_machine_entry("default").url == LOCAL_SOCKET
 
 
 @pytest.mark.parametrize("entry", ["production=lab", "production=0.0.0.0", "=10.1.1.1", "nosuch"])
 def test_a_wrong_entry_is_refused(entry: str) -> None:
     with pytest.raises(Unavailable, match=r"CONTEXT=ADDRESS|docker context ls"):
-        named_machine(entry)
+        parse_machine_entry(entry)
 
 
 @pytest.mark.parametrize(
@@ -95,13 +100,15 @@ def test_a_wrong_entry_is_refused(entry: str) -> None:
 def test_a_machine_in_a_swarm_that_is_in_use_is_refused(
     swarm: dict[str, Any], services: int, is_refused: bool
 ) -> None:
-    assert any(lack.is_fatal for lack in swarm_lacks({"Swarm": swarm}, services)) == is_refused
+    assert (
+        any(lack.is_fatal for lack in find_swarm_problems({"Swarm": swarm}, services)) == is_refused
+    )
 
 
 @pytest.mark.parametrize(
     ("changes", "networks", "hosts", "message"),
     [
-        ({"OSType": "windows"}, ["nat"], 3, "runs containers of windows"),
+        ({"OSType": "windows"}, ["nat"], 3, "runs windows containers"),
         ({"SecurityOptions": ["name=rootless"]}, ["bridge"], 3, "is rootless"),
         ({"SecurityOptions": ["name=userns"]}, ["bridge"], 3, "remaps users"),
         ({}, ["host"], 3, "has no default bridge"),
@@ -109,31 +116,41 @@ def test_a_machine_in_a_swarm_that_is_in_use_is_refused(
         ({"MemTotal": 4096 * GIB}, ["bridge"], 10_000, "would get 10000 hosts"),
     ],
 )
-def test_a_machine_is_told_what_it_lacks(
+def test_missing_requirements_of_a_machine_are_reported(
     changes: dict[str, Any], networks: list[str], hosts: int, message: str
 ) -> None:
-    assert list(system_lacks(INFO, ["bridge"], 6)) == []
-    (lack,) = system_lacks(INFO | changes, networks, hosts)
+    assert list(find_system_problems(INFO, ["bridge"], 6)) == []
+    (lack,) = find_system_problems(INFO | changes, networks, hosts)
     assert lack.is_fatal
     assert lack.message.startswith(message)
 
 
 def test_hosts_share_the_machine_and_leave_some_memory() -> None:
-    assert host_limits(INFO, 4) == {"mem_limit": 2 * GIB, "nano_cpus": 4e9, "pids_limit": 8192}
-    assert host_limits(INFO, 32)["nano_cpus"] == 2e9
-    assert host_limits(INFO | {"NCPU": 1}, 4)["nano_cpus"] == 1e9
-    assert "nano_cpus" not in host_limits(INFO | {"CpuCfsQuota": False}, 4)
+    assert compute_host_limits(INFO, 4) == {
+        "mem_limit": 2 * GIB,
+        "nano_cpus": 4e9,
+        "pids_limit": 8192,
+    }
+    assert compute_host_limits(INFO, 32)["nano_cpus"] == 2e9
+    assert compute_host_limits(INFO | {"NCPU": 1}, 4)["nano_cpus"] == 1e9
+    assert "nano_cpus" not in compute_host_limits(INFO | {"CpuCfsQuota": False}, 4)
 
 
 def test_the_engine_of_the_scenario_chooses_the_release() -> None:
-    found = [release_for(engine) for engine in ("20.10", "20.10.7", "23", "27.5", "28", "29.1")]
+    found = [
+        choose_debian_release(engine) for engine in ("20.10", "20.10.7", "23", "27.5", "28", "29.1")
+    ]
     assert found == ["bookworm", "bookworm", "trixie", "trixie", "forky", "forky"]
-    assert version_note("20.10", "20.10.24+dfsg1") == version_note("28", "28.5.2+dfsg3") == ""
-    assert "is 27, but" in version_note("27", "26.1.5+dfsg1")
-    assert "28.5.2" in version_note("28.1", "28.5.2")
+    assert (
+        describe_version_mismatch("20.10", "20.10.24+dfsg1")
+        == describe_version_mismatch("28", "28.5.2+dfsg3")
+        == ""
+    )
+    assert "is 27, but" in describe_version_mismatch("27", "26.1.5+dfsg1")
+    assert "28.5.2" in describe_version_mismatch("28.1", "28.5.2")
 
 
-def test_hosts_are_dealt_out_and_published_only_across_machines() -> None:
+def test_hosts_are_distributed_and_published_only_across_machines() -> None:
     a, b = machine_at("a", "ssh://a", "10.0.0.1"), machine_at("b", "ssh://b", "10.0.0.2")
     plan = HostPlan((a, b), ("m1", "w1", "w2"), "bookworm")
     assert plan.describe()[1:3] == [
@@ -141,9 +158,11 @@ def test_hosts_are_dealt_out_and_published_only_across_machines() -> None:
         "  b (ssh://b): w1 at 10.0.0.2:14802/udp",
     ]
     assert "neither encrypted nor authenticated" in plan.describe()[-1]
-    assert "open the UDP ports 14801-14803" in plan.explain_cut("m1", "w1", passes_small=False)
-    assert "default bridge" in plan.explain_cut("m1", "w2", passes_small=False)
-    assert replace(plan, machines=(a,)).published("m1") is None
+    assert "open the UDP ports 14801-14803" in plan.format_connectivity_error(
+        "m1", "w1", passes_small=False
+    )
+    assert "default bridge" in plan.format_connectivity_error("m1", "w2", passes_small=False)
+    assert replace(plan, machines=(a,)).get_published_address("m1") is None
 
 
 def test_the_address_of_a_machine_is_one_that_it_has() -> None:
@@ -169,7 +188,7 @@ def test_only_old_images_of_the_same_release_are_superseded() -> None:
     ]
     removed: list[str] = []
     client = SimpleNamespace(images=lambda name: listed, remove_image=removed.append)
-    image._remove_superseded(SimpleNamespace(client=client), "simswarm-host:bookworm-new")
+    image._remove_superseded_images(SimpleNamespace(client=client), "simswarm-host:bookworm-new")
     assert removed == ["simswarm-host:bookworm-old"]
 
 
@@ -180,16 +199,16 @@ def test_a_machine_without_a_registry_uses_the_newest_base_that_it_has(monkeypat
     present = {"debian:bookworm", "debian:trixie-slim"}
     monkeypatch.setattr(image, "has_image", lambda client, name: name in present)
     machine = SimpleNamespace(client=SimpleNamespace(pull=pull), record=SimpleNamespace(name="a"))
-    assert image.available_release(machine, "forky", print) == "trixie"
-    assert image.available_release(machine, "bookworm", print) == "bookworm"
+    assert image.find_available_debian_release(machine, "forky", print) == "trixie"
+    assert image.find_available_debian_release(machine, "bookworm", print) == "bookworm"
     present.clear()
     with pytest.raises(Unavailable, match="has no image debian:forky"):
-        image.available_release(machine, "forky", print)
+        image.find_available_debian_release(machine, "forky", print)
 
 
 def test_only_the_first_interrupt_is_raised() -> None:
     before = signal.getsignal(signal.SIGINT)
-    with one_interrupt():
+    with raise_on_first_interrupt_only():
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGTERM)
         signal.raise_signal(signal.SIGINT)

@@ -1,4 +1,4 @@
-"""The images of tasks in hosts: what they get, what is refused, and the records of containers."""
+"""Task images in hosts: their settings, refused images, and the records of containers."""
 
 from __future__ import annotations
 
@@ -8,27 +8,27 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from simswarm.live.containers import Cast, image_names, known_services
+from simswarm.live.containers import StubPlanner, image_names, list_runnable_services
 from simswarm.live.hosts.task_images import RealImage
 from simswarm.live.options import LiveOptions
 from simswarm.live.outlooks import Outlooks
-from simswarm.live.session import play_live
-from simswarm.live.supervisor.listens import EarlyListens
+from simswarm.live.session import run_live
+from simswarm.live.supervisor.listens import ListenRecordBuffer
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.live.support import check_live
+from simswarm.live.support import check_live_support
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
 from simswarm.swarm.base.errors import InvalidSpec, Unavailable
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.guest import engine_api
-from simswarm.worlds.live.guest.images import Images, source_of
-from simswarm.worlds.live.guest.listening import listening_sockets
-from simswarm.worlds.live.guest.orders import Image, Service, UseImages
-from simswarm.worlds.live.guest.roles import life_of
-from simswarm.worlds.live.guest.stand_in_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
-from simswarm.worlds.live.guest.watcher import task_of
-from simswarm.worlds.live.stand_in.role import Application, Callee
+from simswarm.worlds.live.guest.commands import Image, Service, UseImages
+from simswarm.worlds.live.guest.images import Images, resolve_source_image
+from simswarm.worlds.live.guest.listening import parse_listening_sockets
+from simswarm.worlds.live.guest.roles import sample_lifecycle
+from simswarm.worlds.live.guest.stub_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
+from simswarm.worlds.live.guest.watcher import parse_task_labels
+from simswarm.worlds.live.stub.role import Application, Callee
 from simswarm.worlds.live.traces import Observed
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.machine.images import CannotStart, ImageBehaviour, Missing, NeverHealthy
@@ -56,19 +56,25 @@ events:
 """
 
 
-def test_the_stand_in_gets_what_its_services_expect_of_it():
+def test_the_stub_image_gets_the_behavior_that_its_services_expect():
     scenario = load_scenario(SHOP)
-    services = known_services(scenario)
+    services = list_runnable_services(scenario)
     names = [name.removesuffix(":latest") for name in image_names(scenario, services)]
     assert names == ["web:1", "web:2", "api", "db", "unnamed", "spare"]
-    cast = Cast(scenario, services)
-    assert (cast.programs("web:2"), cast.programs("api")) == (("/bin/curl", "/srv/start.sh"), ())
+    cast = StubPlanner(scenario, services)
+    assert (cast.list_program_paths("web:2"), cast.list_program_paths("api")) == (
+        ("/bin/curl", "/srv/start.sh"),
+        (),
+    )
     assert [cast.check(name) for name in ("web:1", "api", "db")] == [
         "never",
         "always",
         "if written",
     ]
-    parts = {one.name: one.application for one in cast.services({"db": RealImage("x", (5432,))})}
+    parts = {
+        service.name: service.application
+        for service in cast.services({"db": RealImage("x", (5432,))})
+    }
     assert (parts["web"].ports, parts["api"].ports) == ([80, 8080], [80, 3000, 9000])
     assert [call.names for call in parts["web"].calls] == [("api",), ("db",)]
     assert parts["web"].callees["api"] == Callee("api")
@@ -76,17 +82,17 @@ def test_the_stand_in_gets_what_its_services_expect_of_it():
 
 
 def findings(text, options=None):
-    reading, wrong = read(text, {})
+    reading, wrong = read_scenario(text, {})
     assert reading is not None, wrong
-    found = check_live(reading, options or LiveOptions(), lambda name: name == "mine/db")
+    found = check_live_support(reading, options or LiveOptions(), lambda name: name == "mine/db")
     return [(one.code, one.message) for one in found]
 
 
-def test_images_that_the_engine_lacks_are_named():
+def test_images_missing_from_the_engine_are_named():
     ((code, message),) = findings(SHOP)
     assert code == "W404"
     assert message.replace(":latest", "").startswith(
-        "a stand-in runs in place of api, spare, unnamed, web:1, web:2,"
+        "a stub runs in place of api, spare, unnamed, web:1, web:2,"
     )
 
 
@@ -105,7 +111,7 @@ def test_images_that_the_engine_lacks_are_named():
         ("image: {api: {pull: 9s}}", "W401"),
     ],
 )
-def test_only_a_stand_in_can_be_told_what_to_do(event, code):
+def test_only_a_stub_image_accepts_commands(event, code):
     text = f"{SHOP}  - {{at: 2s, {event}}}\n"
     assert [found for found, _ in findings(text)][1:] == [code] * bool(code)
     assert "E401" in dict(findings(text, LiveOptions(engine="none")))
@@ -123,14 +129,14 @@ def test_only_a_stand_in_can_be_told_what_to_do(event, code):
     ],
 )
 def test_a_name_leads_to_the_image_that_behaves_as_written(image, was_pulled, source):
-    found = source_of(image, was_pulled=was_pulled).partition(":")[2]
+    found = resolve_source_image(image, was_pulled=was_pulled).partition(":")[2]
     assert (found.rpartition("-")[0] or found) == source
 
 
 def life(behaviour=None, *, is_job=False, commands=False, **config):
     service = Service("web", Application([0], 1, 1), is_job, commands)
     container = ContainerConfig("", "a", "t1", "web", 1, **config)
-    return life_of(container, behaviour or ImageBehaviour(), 5 * SECOND, service)
+    return sample_lifecycle(container, behaviour or ImageBehaviour(), 5 * SECOND, service)
 
 
 @pytest.mark.parametrize(
@@ -148,13 +154,13 @@ def test_only_an_engine_that_is_down_may_get_its_images_later(error, outcome, ru
     [("invalid tag format", nullcontext()), ("no space left", pytest.raises(InvalidSpec))],
 )
 def test_only_an_invalid_name_may_stay_without_its_tag(message, outcome, run, monkeypatch):
-    monkeypatch.setattr(Images, "_load", AsyncMock())
-    monkeypatch.setattr(engine_api, "ask", AsyncMock(side_effect=InvalidSpec(message)))
+    monkeypatch.setattr(Images, "_load_stub_images", AsyncMock())
+    monkeypatch.setattr(engine_api, "request", AsyncMock(side_effect=InvalidSpec(message)))
     with outcome:
         run(Images(None).use(UseImages((Image("web:1", ImageBehaviour()),))))
 
 
-def test_a_life_has_the_defaults_of_the_simulation_and_its_own_draws():
+def test_a_containers_lifecycle_has_the_simulations_defaults_and_its_own_draws():
     plain = life(health=HealthCheck(("CMD", "curl"), SECOND))
     assert plain[:6] == (5, 2, 2, "drop", 0, None)
     assert not plain.probe_hold
@@ -180,8 +186,10 @@ def test_a_command_runs_only_if_the_simulation_would_interpret_it():
 def test_the_labels_of_dockers_containers_name_their_task(middle, slot):
     names = {"task.id": "t1", "service.name": "a.b", "task.name": f"a.b.{middle}.t1"}
     labels = {f"com.docker.swarm.{name}": value for name, value in names.items()}
-    assert task_of({**labels, "image": "x:1"}) == ContainerConfig("", "x:1", "t1", "a.b", slot)
-    assert task_of({"image": "x:1"}) is None
+    assert parse_task_labels({**labels, "image": "x:1"}) == ContainerConfig(
+        "", "x:1", "t1", "a.b", slot
+    )
+    assert parse_task_labels({"image": "x:1"}) is None
 
 
 @pytest.mark.skipif(sys.byteorder != "little", reason="the kernel's table has the machine's order")
@@ -195,18 +203,21 @@ def test_only_sockets_that_others_can_reach_count_as_listening():
         ("0" * 32 + ":0050", "0A"),
     ]
     lines = [f"0: {at} 0:0 {state} 0:0 0:0 0 0 0 {n}" for n, (at, state) in enumerate(rows)]
-    assert list(listening_sockets("\n".join(["head", *lines]))) == ["socket:[1]", "socket:[5]"]
+    assert list(parse_listening_sockets("\n".join(["head", *lines]))) == [
+        "socket:[1]",
+        "socket:[5]",
+    ]
 
 
 def test_a_container_listens_only_after_its_start():
     listens = Observed(1, "engine.listen", (("task", "t1"),))
     starts = Observed(2, "engine.container", (("task", "t1"), ("action", "start")))
-    early = EarlyListens()
-    found = [early.in_order(one) for one in (listens, starts, listens)]
+    early = ListenRecordBuffer()
+    found = [early.reorder_entry(one) for one in (listens, starts, listens)]
     assert found == [[], [starts, listens], [listens]]
 
 
-def test_a_proxy_that_polls_is_told_the_selected_tasks():
+def test_a_polling_proxy_receives_the_selected_tasks():
     runner = ScenarioRunner(
         load_scenario("""
 simswarm: 1
@@ -258,12 +269,10 @@ events:
 @pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.parametrize("kind", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
-def test_stand_ins_and_real_images_leave_the_records_of_a_simulation(
-    machine, images, tmp_path, kind
-):
+def test_stubs_and_real_images_leave_the_records_of_a_simulation(machine, images, tmp_path, kind):
     scenario = load_scenario(f'{ON_HOSTS}x-live: {{images: {{"test/own:1": "{images["web"]}"}}}}')
-    run = play_live(scenario, StateFolder("images", tmp_path), LiveOptions(kind), print)
-    assert run.result["live"]["stand_ins"] == [f"test/db:1@{DIGEST}", "test/web:1"]
+    run = run_live(scenario, StateFolder("images", tmp_path), LiveOptions(kind), print)
+    assert run.result["live"]["stub_images"] == [f"test/db:1@{DIGEST}", "test/web:1"]
 
     def lives(trace):
         found = {}

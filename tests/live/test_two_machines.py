@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as simswarm
-from simswarm.live.hosts.image import host_image
+from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
 from tests.live.supervisors import Supervisor
@@ -52,7 +52,7 @@ def machines(machine: MachineRecord) -> Iterator[Machines]:
     if os.geteuid():
         pytest.skip("engines in namespaces need root")
     with Machine(machine) as local:
-        image = host_image(local, "bookworm", print)
+        image = ensure_host_image(local, "bookworm", print)
     # Not pytest's own folder: the path of a socket must be short.
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -86,13 +86,15 @@ def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
     code = simswarm(["live", "run", *words, "--format", "json"])
     printed = capsys.readouterr()
     result = json.loads(printed.out)
-    assert [one["verdict"] for one in result["expectations"]] == ["pass"] * 4, printed
+    assert [expectation["verdict"] for expectation in result["expectations"]] == ["pass"] * 4, (
+        printed
+    )
     assert code == 0
     assert "w1 at 198.18.7.2:14802/udp" in printed.err
     assert result["live"]["machines"] == {"near": ["m1", "w2"], "far": ["w1"]}
     assert 0 < result["live"]["clock_precision_seconds"] < 1
     records = [json.loads(line) for line in Path("trace.ndjson").read_text().splitlines()]
-    assert {one["node"] for one in records if one["kind"] == "engine.container"} == {
+    assert {record["node"] for record in records if record["kind"] == "engine.container"} == {
         "m1",
         "w1",
         "w2",
@@ -141,7 +143,7 @@ def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -
             assert supervisor.wait() == 3
         finally:
             os.kill(machines[1].pid, signal.SIGCONT)
-    assert "host w1 has not answered" in supervisor.result["live"]["undecided"]
+    assert "host w1 has not responded" in supervisor.result["live"]["undecided"]
     assert "may be left: far:" in supervisor.messages
     assert simswarm(["live", "down"]) == 0
 

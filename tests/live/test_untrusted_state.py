@@ -1,4 +1,4 @@
-"""A live swarm's folder may be forged, copied, renamed or deleted."""
+"""A live swarm's state directory may be forged, copied, renamed or deleted."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def test_no_path_or_process_id_is_taken_from_the_file() -> None:
 
 
 @pytest.mark.parametrize("command", [["live", "down"], ["live", "down", "--all"], WATCH, RUN])
-def test_a_folder_that_was_created_elsewhere_is_refused(command: list[str], capsys: Any) -> None:
+def test_a_directory_that_was_created_elsewhere_is_refused(command: list[str], capsys: Any) -> None:
     original = StateFolder("default", Path("../other"))
     original.create("none")
     shutil.copytree(original.path, DEFAULT)
@@ -107,7 +107,7 @@ def test_an_edited_identity_is_refused(change: dict[str, str], capsys: Any) -> N
     assert "nothing was touched" in capsys.readouterr().err
 
 
-def test_a_refused_folder_does_not_keep_the_others_up() -> None:
+def test_a_refused_directory_does_not_keep_the_others_up() -> None:
     for name in ("a", "b"):
         StateFolder(name).create("none")
     edit(DEFAULT.with_name("a"), label="x")
@@ -115,7 +115,7 @@ def test_a_refused_folder_does_not_keep_the_others_up() -> None:
     assert StateFolder.all() == ["a"]
 
 
-def test_a_folder_without_a_swarm_is_not_deleted(capsys: Any) -> None:
+def test_a_directory_without_a_swarm_is_not_deleted(capsys: Any) -> None:
     assert simswarm(["live", "down", "--dir", "..", "--name", "documents"]) == 6
     assert letter_is_there()
     assert simswarm([*UP, "--dir", "..", "--name", "documents"]) == 6
@@ -134,15 +134,15 @@ def test_a_link_to_another_swarm_is_not_followed(
     link.parent.mkdir(parents=True, exist_ok=True)
     link.symlink_to(other / link)
     assert simswarm(command) == 6
-    assert "is a link" in capsys.readouterr().err
+    assert "is a symlink" in capsys.readouterr().err
     assert theirs.exists
 
 
-def test_a_link_in_the_folder_is_not_followed(capsys: Any) -> None:
+def test_a_link_in_the_directory_is_not_followed(capsys: Any) -> None:
     StateFolder("default").create("none")
     (DEFAULT / "journal.ndjson").symlink_to(Path("../documents/letter").resolve())
     assert simswarm(WATCH) == 6
-    assert "journal.ndjson is a link" in capsys.readouterr().err
+    assert "journal.ndjson is a symlink" in capsys.readouterr().err
 
 
 def test_the_name_of_a_node_is_no_path(capsys: Any) -> None:
@@ -152,7 +152,7 @@ def test_the_name_of_a_node_is_no_path(capsys: Any) -> None:
     assert letter_is_there()
 
 
-def test_the_folder_stays_while_a_process_does(monkeypatch: Any, capsys: Any) -> None:
+def test_the_directory_stays_while_a_process_does(monkeypatch: Any, capsys: Any) -> None:
     label = StateFolder("default").create("none").label
     monkeypatch.setattr(takedown, "send_signal", lambda pid, number: None)
     monkeypatch.setattr(takedown, "STOP_SECONDS", 0)
@@ -162,12 +162,12 @@ def test_the_folder_stays_while_a_process_does(monkeypatch: Any, capsys: Any) ->
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:
         node.stdout.readline()
         assert simswarm(["live", "down"]) == 6
-        assert f"don't end: {node.pid}" in capsys.readouterr().err
+        assert f"didn't exit: {node.pid}" in capsys.readouterr().err
     assert simswarm(["live", "down"]) == 0
 
 
 @pytest.mark.slow
-def test_nodes_are_found_however_the_folder_is_spelled(up: Any) -> None:
+def test_nodes_are_found_however_the_directory_is_spelled(up: Any) -> None:
     Path("inner").mkdir()
     Path("alias").symlink_to("state")
     pid = up("--dir", "inner/../state")
@@ -184,11 +184,11 @@ def test_a_renamed_swarm_is_kept_up_and_taken_down(up: Any, project: Path) -> No
     state = StateFolder("other")
     assert list(state.processes()) == [pid]
     os.kill(pid, signal.SIGKILL)
-    wait_until(lambda: "m1: up again" in (state.path / "keeper.log").read_text())
-    processes = [*state.processes(), *state.keepers()]
+    wait_until(lambda: "m1: up again" in (state.path / "watchdog.log").read_text())
+    processes = [*state.processes(), *state.find_watchdog_pids()]
     try:
         assert simswarm(["live", "down", "--name", "other"]) == 0
-        assert [is_running(one) for one in processes] == [False, False]
+        assert [is_running(process) for process in processes] == [False, False]
     finally:
         for one in filter(is_running, processes):
             with suppress(ProcessLookupError):
@@ -196,7 +196,7 @@ def test_a_renamed_swarm_is_kept_up_and_taken_down(up: Any, project: Path) -> No
 
 
 @pytest.mark.slow
-def test_a_swarm_ends_with_its_folder_and_not_with_a_copy(up: Any) -> None:
+def test_a_swarm_ends_with_its_directory_and_not_with_a_copy(up: Any) -> None:
     pid = up()
     shutil.copytree(DEFAULT, "copy/default", ignore=shutil.ignore_patterns("*.sock"))
     assert simswarm(["live", "down", "--dir", "copy"]) == 6
@@ -206,9 +206,9 @@ def test_a_swarm_ends_with_its_folder_and_not_with_a_copy(up: Any) -> None:
 
 
 @pytest.mark.slow
-def test_a_swarm_ends_whose_folder_is_deleted_before_its_keeper_has_started(up: Any) -> None:
+def test_a_swarm_ends_whose_directory_is_deleted_before_its_watchdog_has_started(up: Any) -> None:
     pid = up()
-    (DEFAULT / "swarm.json").unlink()  # The keeper is still importing its modules.
+    (DEFAULT / "swarm.json").unlink()  # The watchdog is still importing its modules.
     wait_until(lambda: not is_running(pid))
 
 
@@ -220,7 +220,9 @@ def test_nodes_import_nothing_from_the_project(up: Any) -> None:
 
 
 @pytest.mark.live
-def test_the_folder_stays_if_the_containers_are_on_another_engine(engine: Any, capsys: Any) -> None:
+def test_the_directory_stays_if_the_containers_are_on_another_engine(
+    engine: Any, capsys: Any
+) -> None:
     machine = replace(find_machines(())[0], engine_id="another engine's id")
     StateFolder("default").create("docker", HostPlan((machine,), ("m1",), "bookworm"))
     assert simswarm(["live", "down"]) == 6

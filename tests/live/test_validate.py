@@ -1,4 +1,4 @@
-"""One short scenario in all three columns, judged by order and outcome."""
+"""One short scenario in all three columns of `validate`, compared by order and outcome."""
 
 import json
 from pathlib import Path
@@ -34,16 +34,22 @@ def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatc
     answer = json.loads(capsys.readouterr().out)
     # The seconds depend on the machine's load, and with them the answer.
     assert code == {True: 0, False: 1, None: 3}[answer["predicted"]]
-    assert [one["name"] for one in answer["expectations"]] == ["noticed", "replaced", "moved"]
+    assert [expectation["name"] for expectation in answer["expectations"]] == [
+        "noticed",
+        "replaced",
+        "moved",
+    ]
     noticed, replaced, moved = answer["expectations"]
     assert moved["predicted"] is True
     for column in ("simulated", "live", "docker"):
-        assert [one[column]["verdict"] for one in answer["expectations"]] == ["pass"] * 3
+        assert [expectation[column]["verdict"] for expectation in answer["expectations"]] == [
+            "pass"
+        ] * 3
     for column in ("live", "docker"):
         assert noticed[column]["measured"][0] < replaced[column]["measured"][0]
         (path,) = answer["bundles"][column]
         assert milestones(path) == ["crash", "noticed", "replaced"]
-    assert answer["stand_ins"] == [IMAGE]
+    assert answer["stub_images"] == [IMAGE]
     assert list(Path(".simswarm").glob("live/*")) == []
     assert answer["calibration"]["out"] == "measured.yaml"
     assert run(["live", "check", "measured.yaml"]) == 0

@@ -3,7 +3,7 @@
     near   198.18.7.1   reached by a Unix socket      its monotonic clock is 1,000 s ahead
     far    198.18.7.2   reached by TCP with TLS       3,000 s ahead
 
-Each has its own network, mounts and processes, and one cable connects them. This machine's own
+Each has its own network, mounts and processes, and a veth pair connects them. This machine's own
 network isn't changed, and everything ends with an engine's first process.
 """
 

@@ -1,4 +1,4 @@
-"""The table of acceptance rows is the one that the list and the tests give."""
+"""The acceptance table is consistent with the list of rules and with the tests."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ ROWS = (
 )
 
 
-def test_a_row_is_proved_by_the_tests_that_bear_its_id(tmp_path):
+def test_a_row_is_proved_by_the_tests_named_with_its_id(tmp_path):
     (tmp_path / "test_x.py").write_text("def test_abc01_abc03_is_so(bench):\n    pass\n")
     assert proofs(tmp_path) == dict.fromkeys(
         ("abc01", "abc03"), ("test_x.py::test_abc01_abc03_is_so",)
     )
 
 
-def test_a_table_says_of_each_row_whether_it_holds():
+def test_the_table_shows_whether_each_row_passes():
     listed, proved = [Area("A", "a", ROWS)], {"abc01": ("test_x.py::test_abc01_it",)}
     first = verdicts(render(listed, proved, {}))
     assert first == {
@@ -56,7 +56,7 @@ def test_a_table_says_of_each_row_whether_it_holds():
     assert verdicts(render(listed, proved, {"abc01": HOLDS, "abc03": HOLDS}))["abc03"] == NO_TEST
 
 
-def test_what_cannot_be_is_named():
+def test_inconsistent_rows_are_reported():
     proved = {"abc02": ("t::b",), "abc09": ("t::c",)}
     assert contradictions([Area("A", "a", (*ROWS, ROWS[0]))], proved) == [
         "abc09: t::c proves no row",

@@ -22,17 +22,17 @@ EXCEPTIONS = {
     "cli/about.py": ["sys.executable"],  # prints the path
     "extras.py": ["sys.executable"] * 3,  # prints an install command
     "lab/grading/software.py": ["sys.executable"],  # finds the installation
-    "worlds/live/guest/stand_in_image.py": ["sys.executable"],  # copies the binary
+    "worlds/live/guest/stub_image.py": ["sys.executable"],  # copies the binary
 }
 POOL = """
 import multiprocessing, os, sys
 from importlib.util import find_spec
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 
 multiprocessing.get_all_start_methods = lambda: [sys.argv[1]]
 os.chdir(sys.argv[2])
 sys.path.append(os.getcwd())
-with process_pool(1, imports_main=False) as pool:
+with create_process_pool(1, imports_main=False) as pool:
     print(pool.submit(find_spec, "planted").result())
 """
 
@@ -52,7 +52,7 @@ def test_python_is_started_in_one_place():
         if module not in ("interpreter.py", "runner/executor.py")
         if (uses := STARTS_PYTHON.findall(source)) and uses != EXCEPTIONS.get(module)
     }
-    assert found == {}, "use python_command or process_pool"
+    assert found == {}, "use python_command or create_process_pool"
 
 
 @pytest.mark.parametrize(

@@ -1,16 +1,16 @@
 """The pinned results cover every shipped scenario, and they detect a change of behavior."""
 
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from simswarm.swarm.manager.dispatcher import status
 from tests.digests import HINT, describe_changes, read_baseline, run_scenario, shipped
 
 SCENARIO = "scenarios/teaching/01-leader-crash.yaml"
 
 
-def test_every_shipped_scenario_is_pinned_under_the_current_engine_number():
+def test_every_shipped_scenario_is_pinned_under_the_current_model_version():
     baseline = read_baseline()
     hint = "run `python -m tests.digests --update`"
-    assert baseline.engine == ENGINE, hint
+    assert baseline.model_version == MODEL_VERSION, hint
     assert list(baseline.scenarios) == shipped(), hint
 
 

@@ -26,7 +26,7 @@ TAKE_A_MODE = ("open", "FileIO", "GzipFile")
 OTHER_WRITERS = {
     "cli/__init__.py": ({"open"}, "os.devnull"),
     "cli/state.py": ({"os.open"}, "os.devnull"),
-    "live/keeper.py": ({"os.open"}, "os.devnull"),
+    "live/watchdog.py": ({"os.open"}, "os.devnull"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
     "lab/grading/sandbox.py": (
         {"mkdir", "chmod", "symlink_to", "shutil.copytree", "shutil.copyfile"},
@@ -54,7 +54,7 @@ OTHER_WRITERS = {
         {"os.open", "shutil.disk_usage"},
         "the loop device of the host in which it runs",
     ),
-    "worlds/live/guest/stand_in_image.py": ({"open"}, "a tar archive in memory"),
+    "worlds/live/guest/stub_image.py": ({"open"}, "a tar archive in memory"),
     "live/hosts/image.py": ({"open"}, "a tar archive in memory"),
     "live/supervisor/state.py": (
         {"mkdir", "rmdir", "shutil.rmtree"},
@@ -63,7 +63,7 @@ OTHER_WRITERS = {
 }
 """Module → the calls that it may make, and the reason."""
 
-READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "file_text"}
+READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "read_text_file"}
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
@@ -71,7 +71,7 @@ OTHER_READERS = {
     "runner/journal.py": {"read_file"},  # a journal's own files
     "live/hosts/host.py": {"open"},  # a channel, not a file
     "live/hosts/image.py": {"open", "read_bytes"},  # the build context
-    "live/keeper.py": {"open"},  # os.devnull
+    "live/watchdog.py": {"open"},  # os.devnull
     "live/supervisor/local_node.py": {"read_text"},  # a node's log
     "live/supervisor/processes.py": {"read_bytes"},  # /proc
     "live/supervisor/state.py": {"open", "read_bytes"},  # the state of a live swarm
@@ -86,7 +86,7 @@ def calls(source: str) -> list[tuple[str, ast.Call]]:
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.ImportFrom | ast.Import):
             prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
-            imported |= {one.asname or one.name: prefix + one.name for one in node.names}
+            imported |= {name.asname or name.name: prefix + name.name for name in node.names}
         elif isinstance(node, ast.Call):
             found.append(node)
     return [(dotted(call.func, imported), call) for call in found]
@@ -120,7 +120,10 @@ def is_writing(name: str, method: str, arguments: list[str]) -> bool:
         return arguments[TAKE_A_FILE[method]] not in ("file", "stream", "image")
     if method == "replace":  # that of paths has one argument, that of texts has two
         return len(arguments) == 1 and "=" not in arguments[0] and not name.endswith("s.replace")
-    modes = (re.fullmatch(r"(mode=)?'[rbt]*[wax+][bt+]*'|mode(=\w+)?", one) for one in arguments)
+    modes = (
+        re.fullmatch(r"(mode=)?'[rbt]*[wax+][bt+]*'|mode(=\w+)?", argument)
+        for argument in arguments
+    )
     return method in TAKE_A_MODE and any(modes)
 
 

@@ -1,32 +1,20 @@
-"""README, the tutorial, the page on deploys and the index of the docs are true."""
+"""The README, the tutorial, the page on deploys and the docs index match the program."""
 
 from __future__ import annotations
 
-import io
 import math
 import re
-import shlex
-from contextlib import redirect_stderr, redirect_stdout
 
 import pytest
 
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.shipped import shipped_folder
+from simswarm.scenario.shipped import get_shipped_directory
+from tests.console_examples import check_example, find_examples
 from tools import pictures
 from tools.pictures import ROOT, write_examples
 
 DOCS = ROOT / "docs"
-COMMAND = re.compile(r"^```console\n\$ simswarm ([^\n]*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
-
-
-def pattern_of(quoted: str) -> str:
-    """Return a pattern in which `…` is any text of a line, or alone any number of lines."""
-    lines = (
-        r"(?:.*\n)*" if line == "…" else re.escape(line).replace("…", ".*") + r"\n"
-        for line in quoted.splitlines()
-    )
-    return "".join(lines)
 
 
 @pytest.mark.slow
@@ -36,14 +24,11 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     write_examples(ROOT / name, tmp_path)
     page = (ROOT / name).read_text()
-    commands = COMMAND.findall(page)
-    assert len(commands) == page.count("$ simswarm") > 0
-    for command, quoted in commands:
-        terminal = io.StringIO()
-        with redirect_stdout(terminal), redirect_stderr(terminal):
-            code = run(shlex.split(command))
-        assert re.fullmatch(pattern_of(quoted), terminal.getvalue()), terminal.getvalue()
-        assert code == ("FAIL" in quoted or "OUTAGE" in quoted), command
+    examples = find_examples(page)
+    assert len(examples) == page.count("\n$ ") > 0
+    for example in examples:
+        if not example.needs_docker:  # tests/live/test_readme.py runs these.
+            check_example(example)
     assert "`simswarm view last`" in page
     assert run(["view", "last", "--save", "run.html"]) == 0
 
@@ -61,7 +46,9 @@ def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch
 def test_each_of_the_eight_questions_has_its_own_lesson():
     page = (DOCS / "how-to" / "teaching.md").read_text()
     questions = re.findall(r"^### \d\. .*?^\$ simswarm demo (\S+)", page, re.MULTILINE | re.DOTALL)
-    lessons = {load_scenario(path).name for path in shipped_folder().glob("teaching/[0-9]*.yaml")}
+    lessons = {
+        load_scenario(path).name for path in get_shipped_directory().glob("teaching/[0-9]*.yaml")
+    }
     assert len(set(questions)) == 8
     assert set(questions) <= lessons
 

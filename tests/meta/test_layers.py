@@ -1,4 +1,4 @@
-"""The layers hold, and the contracts catch a planted breach with file and line."""
+"""The import contracts hold, and report a planted violation with its file and line."""
 
 from __future__ import annotations
 

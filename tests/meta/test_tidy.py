@@ -1,4 +1,4 @@
-"""The house rules hold over the whole package, and the checker catches what breaks them."""
+"""The package follows the project's coding rules, and the checker detects violations."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ PLANTED = [
 
 @pytest.mark.parametrize("folder", DETERMINISTIC)
 @pytest.mark.parametrize(("source", "line", "expected"), PLANTED)
-def test_a_planted_breach_is_named_with_its_place(source, line, expected, folder):
+def test_a_planted_breach_is_named_with_its_location(source, line, expected, folder):
     (found,) = problems(f'"""Doc."""\n{source}', f"{folder}planted.py")
     assert str(found).startswith(f"{folder}planted.py:{line}: ")
     assert expected in found.message
@@ -65,11 +65,11 @@ def test_a_planted_breach_is_named_with_its_place(source, line, expected, folder
         "d = {}\nfor x in d:\n    pass\n",
     ],
 )
-def test_sets_may_be_asked_measured_and_sorted(source):
+def test_sets_allow_membership_tests_len_and_sorting(source):
     assert problems(f'"""Doc."""\n{source}', "swarm/raft/fine.py") == []
 
 
-def test_the_folders_with_rules_for_determinism_exist():
+def test_the_directories_with_rules_for_determinism_exist():
     assert all((PACKAGE / folder).is_dir() for folder in DETERMINISTIC)
 
 
@@ -77,6 +77,14 @@ def test_a_function_that_fills_more_than_a_screen_is_named():
     body = "".join(f"    x{number} = {number}\n" for number in range(71))
     found = problems(f'"""Doc."""\n\n\ndef long():\n{body}', "cli/long.py")
     assert "long: 72 lines" in found[0].message
+
+
+@pytest.mark.parametrize(("statements", "expected"), [(69, []), (70, ["f: 71 lines (limit 70)"])])
+def test_a_docstring_does_not_count_towards_the_length_of_a_function(statements, expected):
+    docstring = '    """Summary.\n\n' + "    Details.\n" * 20 + '    """\n'
+    body = "    x = 1\n" * statements
+    found = problems(f'"""Doc."""\n\n\ndef f():\n{docstring}{body}', "cli/long.py")
+    assert [problem.message for problem in found] == expected
 
 
 QUESTION = re.compile(r'^ *"""(How|What|When|Where|Whether|Which|Who|Whose|Why)\b.*', re.MULTILINE)

@@ -25,7 +25,18 @@ DOTTED = re.compile(r"[a-z]+\.[a-z_]*")
 KINDS_AND_PREFIXES = {*FIELDS, *(kind.split(".")[0] + "." for kind in FIELDS)}
 NOT_KINDS = {"tasks.", "applications.", "spec.availability", "docker"}
 """A DNS prefix, a scenario key, an attribute path, and the kind in a live swarm's state file."""
-WRITERS = {"observe", "record", "record_of", "Observed", "Sign", "_fault", "_record"}
+WRITERS = {
+    "observe",
+    "record",
+    "create_trace_record",
+    "Observed",
+    "RecordPattern",
+    "_fault",
+    "_record",
+    "_record_firing",
+    "_record_step",
+    "_send_trace_record",
+}
 
 
 def find_problems(node: ast.AST, kinds: Sequence[str] = ()) -> Iterator[str]:

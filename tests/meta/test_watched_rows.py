@@ -1,4 +1,4 @@
-"""Each rule of Swarm names the invariants that watch it, or says why none does."""
+"""Each rule of Swarm names the invariants that check it, or the reason why none does."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_mistakes_in_the_list_are_named():
     _, wrong = watched([Area("A", "a", rows)], text, ["all is well"])
     assert wrong == [
         "all was well: no such invariant",
-        "abc02: said twice",
-        "abc03: nothing said",
+        "abc02: listed twice",
+        "abc03: not listed",
         "abc09: no such row",
     ]

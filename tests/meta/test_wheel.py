@@ -81,7 +81,7 @@ MISSING_EXTRAS = {
 }
 
 
-def test_the_wheel_has_no_tools_and_no_doors():
+def test_the_wheel_excludes_the_development_tools():
     included = WheelBuilder(str(ROOT)).recurse_included_files()
     files = [Path(file.distribution_path) for file in included]
     assert Path("simswarm/scenarios/teaching/01-leader-crash.yaml") in files

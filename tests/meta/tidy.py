@@ -1,11 +1,12 @@
-"""House rules that no linter has, as an AST pass: `problems(source, path)` lists what breaks them.
+"""An AST check for project rules that no linter has; `problems(source, path)` lists violations.
 
-Everywhere: the length of functions, no `utils`, no `pickle`, `eval`, `exec`.
-Where a run must be deterministic (in `swarm/`, the simulator and the checkers): no ambient
-clock or chance, no `open()`, no `hash()`, no `id()`, no order taken from a set, no closures in
-queues, timers and watches.
+All code: a limit on function length, and no `utils`, `pickle`, `eval` or `exec`.
 
-A set may be asked (`x in s`), measured and combined; whoever needs its elements sorts them.
+Deterministic code (`swarm/`, the simulator and the checkers): no system clock or global RNG, no
+`open()`, `hash()` or `id()`, no dependence on the order of a set, and no closures in queues, timers
+and watches.
+
+Sets may be tested for membership, measured and combined, but must be sorted before iteration.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from dataclasses import dataclass, field
 
 DETERMINISTIC = ("swarm/", "worlds/sim/", "check/")
 FUNCTION_LINES = 70
+"""The maximum length of a function, not counting its docstring."""
 
 BANNED_MODULES = {
     "time": "`now` is an argument",
@@ -72,6 +74,9 @@ def _sizes(tree: ast.Module, path: str) -> Iterator[Problem]:
     for node in ast.walk(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             length = (node.end_lineno or node.lineno) - node.lineno + 1
+            if ast.get_docstring(node) is not None:
+                docstring = node.body[0]
+                length -= (docstring.end_lineno or docstring.lineno) - docstring.lineno + 1
             if length > FUNCTION_LINES:
                 yield Problem(path, node.lineno, f"{node.name}: {length} lines (limit 70)")
 

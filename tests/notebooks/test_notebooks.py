@@ -1,4 +1,4 @@
-"""Every notebook runs to its end and is stored with outputs, and the lesson's commands work."""
+"""The notebooks run and are stored with their outputs, and the teaching page's commands work."""
 
 from __future__ import annotations
 
@@ -23,6 +23,27 @@ def test_every_notebook_asks_for_a_prediction_and_uses_only_public_names():
         assert not re.search(r"(from|import) simswarm\.", text), path.name
 
 
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
+def test_the_assertions_of_a_notebook_are_in_the_tests(path):
+    assert not re.search(r"^\s*assert\b", path.read_text(), re.MULTILINE)
+    number = path.stem.partition("-")[0]
+    assert f'Notebook("{number}")' in Path(__file__).with_name("test_claims.py").read_text()
+
+
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
+def test_an_interactive_page_is_stored_as_the_story_of_its_run(path):
+    from tools.notebooks import STORY_CAPTION
+
+    cells = json.loads(path.with_suffix(".ipynb").read_text())["cells"]
+    code = [cell for cell in cells if cell["cell_type"] == "code"]
+    views = [cell for cell in code if ".view(" in cell["source"][-1]]
+    assert views
+    for cell in views:
+        caption, *events = cell["outputs"][-1]["data"]["text/plain"]
+        assert caption.strip() == STORY_CAPTION
+        assert len(events) >= 3
+
+
 def test_every_stored_notebook_has_a_source():
     stored = sorted(NOTEBOOKS[0].parent.glob("*.ipynb"))
     assert [path.with_suffix(".py") for path in stored] == NOTEBOOKS
@@ -30,21 +51,23 @@ def test_every_stored_notebook_has_a_source():
 
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
-def test_a_stored_notebook_is_its_source_executed(path):
+def test_a_stored_notebook_matches_its_source_and_has_outputs(path):
     import jupytext
 
     text = path.with_suffix(".ipynb").read_text()
     cells = json.loads(text)["cells"]
     stored = [(cell["cell_type"], "".join(cell["source"])) for cell in cells]
-    written = [(cell.cell_type, cell.source) for cell in jupytext.read(path).cells]
-    assert stored == written, "run `make notebooks`"
+    sources = [(cell.cell_type, cell.source) for cell in jupytext.read(path).cells]
+    assert stored == sources, "run `make notebooks`"
     code = [cell for cell in cells if cell["cell_type"] == "code"]
     assert [cell["execution_count"] for cell in code] == list(range(1, len(code) + 1))
     outputs = [output for cell in code for output in cell["outputs"]]
-    assert [one for one in outputs if "traceback" in one or one.get("name") == "stderr"] == []
-    draws = re.search(r"\.plot\(|plt\.show\(", path.read_text()) is not None
+    assert [
+        output for output in outputs if "traceback" in output or output.get("name") == "stderr"
+    ] == []
+    has_plot = re.search(r"\.plot\(|plt\.show\(", path.read_text()) is not None
     assert outputs
-    assert any("image/png" in output.get("data", {}) for output in outputs) == draws
+    assert any("image/png" in output.get("data", {}) for output in outputs) == has_plot
     assert len(text) < 200_000
     assert not re.search(r"site-packages|ipykernel_|iopub\.", text)
 
@@ -61,7 +84,7 @@ def test_a_notebook_runs_to_its_end(path):
 
 
 @pytest.mark.slow
-def test_the_commands_of_the_lesson_print_what_it_says(tmp_path, monkeypatch, capsys):
+def test_the_commands_on_the_teaching_page_print_the_quoted_output(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.stdin", io.StringIO())
     lesson = (NOTEBOOKS[0].parents[1] / "docs/how-to/teaching.md").read_text()

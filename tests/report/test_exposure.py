@@ -1,8 +1,8 @@
-"""Secrets on nodes over time, from a run's records."""
+"""The plot of which nodes hold a secret over time, computed from a run's records."""
 
 from __future__ import annotations
 
-from simswarm.report.timeline import Knowledge, exposure, known_spans
+from simswarm.report.timeline import ExposureSpan, find_exposure_spans, plot_secret_exposure
 
 
 def record(t, node, kind, **fields):
@@ -20,17 +20,17 @@ RECORDS = [
 
 
 def test_a_node_has_a_secret_from_delivery_to_removal_or_crash():
-    assert known_spans(RECORDS, 10.0) == [
-        Knowledge("conf (config)", "w2", 3.0, 6.0, "db"),
-        Knowledge("pw", "w1", 1.0, 5.0, "db"),
-        Knowledge("pw", "w1", 8.0, 10.0, "db"),
-        Knowledge("pw", "w2", 2.0, 6.0, "db"),
+    assert find_exposure_spans(RECORDS, 10.0) == [
+        ExposureSpan("conf (config)", "w2", 3.0, 6.0, "db"),
+        ExposureSpan("pw", "w1", 1.0, 5.0, "db"),
+        ExposureSpan("pw", "w1", 8.0, 10.0, "db"),
+        ExposureSpan("pw", "w2", 2.0, 6.0, "db"),
     ]
 
 
 def test_the_picture_keeps_its_numbers(tmp_path):
-    drawing = exposure(RECORDS, 10.0)
+    drawing = plot_secret_exposure(RECORDS, 10.0)
     paths = drawing.save(tmp_path / "x")
     assert len([path for path in paths if path.exists()]) == 3
     assert len(drawing.rows) == 4
-    assert exposure([], 10.0).rows == []
+    assert plot_secret_exposure([], 10.0).rows == []

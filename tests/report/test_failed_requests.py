@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.report.request import explain_request
-from simswarm.report.timeline import failed_requests
+from simswarm.report.timeline import plot_failed_requests
 
 
 def failure(t, error):
@@ -16,7 +16,7 @@ def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_s
         failure(1.3, "refused") | {"flow": "customers", "duration": 0.001},
         failure(6.9, "timed out") | {"flow": "phones", "duration": 5.0},
     ]
-    drawing = failed_requests(records, 10.0)
+    drawing = plot_failed_requests(records, 10.0)
     assert [tuple(row.values()) for row in drawing.rows] == [
         ("customers", 1, 1),
         ("phones", 1, 2),
@@ -24,7 +24,7 @@ def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_s
     lines = drawing.figure.axes[0].lines
     assert [line.get_label() for line in lines] == ["customers: 1", "phones: 2"]
     assert lines[1].get_xydata().tolist() == [[0, 0], [1, 2], [2, 0], [10, 0]]
-    assert failed_requests([], 10.0).rows == []
+    assert plot_failed_requests([], 10.0).rows == []
 
 
 def test_a_failed_request_is_explained_by_the_tables_of_its_node():
@@ -43,10 +43,10 @@ def test_a_failed_request_is_explained_by_the_tables_of_its_node():
     assert explain_request(records, 8) is None
     assert explain_request(records, 7) == [
         "request 7 to web, sent at 31.0 s, failed after 1.0 s: timed out, because web is down",
-        "it entered at w2, by the service's name: timed out after 1.0 s",
+        "request entered at w2, by the service's name: timed out after 1.0 s",
         "  DNS of w2: web -> 10.0.0.2",
         "  load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
         "  overlay peers of w2: 10.0.0.9 -> w3",
         "  w3 is down (since 30.0 s)",
-        "  w2 took that address out of its tables at 36.0 s",
+        "  w2 removed that address from its tables at 36.0 s",
     ]

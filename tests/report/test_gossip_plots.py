@@ -5,7 +5,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.report.figure import read_csv
-from simswarm.report.gossip_plots import spread, stale_entries, views
+from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
 from simswarm.swarm.base.errors import InvalidSpec
 
 TASK = {"kind": "overlay.record", "network": "n", "task": "x", "name": "web.1.x", "service": "web"}
@@ -27,19 +27,23 @@ def values(drawing):
 
 
 def test_spread_shows_the_first_change_from_a_time_on():
-    assert values(spread(RECORDS, 10)) == [("b", 1), ("c", 3)]
-    assert values(spread(RECORDS, 10, 2)) == [("b", 4)]
-    with pytest.raises(InvalidSpec, match="from 6 s on"):
-        spread(RECORDS, 10, 6)
+    assert values(plot_propagation(RECORDS, 10)) == [("b", 1), ("c", 3)]
+    assert values(plot_propagation(RECORDS, 10, 2)) == [("b", 4)]
+    with pytest.raises(InvalidSpec, match="at or after 6 s"):
+        plot_propagation(RECORDS, 10, 6)
 
 
-def test_views_tell_listed_missing_and_stale_apart():
-    assert [row[-1] for row in values(views(RECORDS, 10, 3))] == ["listed", "listed", "missing"]
-    assert values(views(RECORDS, 10)) == [("n", "web.1.x", "c", "stale")]
+def test_views_distinguish_listed_missing_and_stale_entries():
+    assert [row[-1] for row in values(plot_node_views(RECORDS, 10, 3))] == [
+        "listed",
+        "listed",
+        "missing",
+    ]
+    assert values(plot_node_views(RECORDS, 10)) == [("n", "web.1.x", "c", "stale")]
 
 
 def test_wrong_entries_are_counted_over_time():
-    rows = values(stale_entries(RECORDS, 10))
+    rows = values(plot_stale_entries(RECORDS, 10))
     assert [row[1:] for row in rows if row[0] == "stale"] == [(0, 0), (5, 2), (9, 1)]
     assert [row[1:] for row in rows if row[0] == "missing"] == [(0, 0), (1, 2), (2, 1), (4, 0)]
 

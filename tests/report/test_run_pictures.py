@@ -3,7 +3,14 @@
 from __future__ import annotations
 
 from simswarm.report.figure import read_csv
-from simswarm.report.timeline import Span, event_marks, faults, role_spans, roles, running_tasks
+from simswarm.report.timeline import (
+    Span,
+    build_event_labels,
+    find_fault_spans,
+    find_role_spans,
+    plot_raft_roles,
+    plot_running_tasks,
+)
 
 
 def record(t, node, kind, **fields):
@@ -31,27 +38,27 @@ RECORDS = [
 
 
 def test_a_fault_lasts_until_it_is_undone_or_the_run_ends():
-    assert faults(RECORDS, 60.0) == [
+    assert find_fault_spans(RECORDS, 60.0) == [
         Span(10.0, 40.0, "crash", "m1"),
         Span(50.0, 60.0, "partition", ""),
     ]
 
 
 def test_a_crashed_manager_has_no_role():
-    assert [span for span in role_spans(RECORDS, 60.0) if span.node == "m1"] == [
+    assert [span for span in find_role_spans(RECORDS, 60.0) if span.node == "m1"] == [
         Span(0.0, 10.0, "leader, term 2", "m1"),
         Span(41.0, 60.0, "follower, term 3", "m1"),
     ]
 
 
 def test_running_tasks_are_counted_by_engine_truth_and_end_with_their_node(tmp_path):
-    csv = running_tasks(RECORDS, 60.0).save(tmp_path / "tasks")[2]
+    csv = plot_running_tasks(RECORDS, 60.0).save(tmp_path / "tasks")[2]
     steps = [(float(row["seconds"]), int(row["running"])) for row in read_csv(csv)]
     assert steps == [(1.0, 1), (1.5, 2), (10.0, 1), (30.0, 2), (35.0, 1)]
 
 
 def test_the_lanes_show_every_manager(tmp_path):
-    drawing = roles(RECORDS, 60.0)
+    drawing = plot_raft_roles(RECORDS, 60.0)
     colours = [bar.get_facecolor() for bar in drawing.figure.axes[0].patches[-4:]]
     assert len(set(colours)) >= 2
     png, _, csv = drawing.save(tmp_path / "roles")
@@ -67,7 +74,7 @@ def test_each_service_has_a_panel_that_shows_its_images():
         container(6.0, "w1", "a", "die"),
         record(7.0, "w1", "process.crash", containers="keep"),
     ]
-    drawing = running_tasks(records, 10.0)
+    drawing = plot_running_tasks(records, 10.0)
     legends = [axes.get_legend_handles_labels()[1] for axes in drawing.figure.axes]
     assert legends == [["db:1"], ["web:1", "web:2"]]
     images = [row["images"] for row in drawing.rows if row["service"] == "web"]
@@ -85,8 +92,8 @@ def test_every_event_is_marked_once():
         record(4.5, "m1", "call", method="service scale web=2", **call),
         record(5.0, "m2", "process.pause"),
     ]
-    assert [t for t, _ in event_marks(records)] == [1.0, 2.0, 4.0, 5.0]
-    drawing = running_tasks(records, 10.0)
+    assert [t for t, _ in build_event_labels(records)] == [1.0, 2.0, 4.0, 5.0]
+    drawing = plot_running_tasks(records, 10.0)
     assert "(1) 1.0 s: drain w1" in drawing.figure.get_supxlabel()
     assert drawing._repr_png_().startswith(b"\x89PNG")
 
@@ -97,10 +104,10 @@ def test_a_network_fault_outlasts_the_end_of_another():
         record(2.0, "", "network.partition", fault=2),
         record(3.0, "", "network.heal", fault=2),
     ]
-    assert [span.end for span in faults(records, 9.0)] == [9.0, 3.0]
+    assert [span.end for span in find_fault_spans(records, 9.0)] == [9.0, 3.0]
 
 
 def test_narrow_bars_name_their_term_and_the_shading_is_explained():
-    figure = roles(RECORDS, 300.0).figure
+    figure = plot_raft_roles(RECORDS, 300.0).figure
     assert "2" in [text.get_text() for text in figure.axes[0].texts]
     assert "shaded: a fault" in figure.get_supxlabel()

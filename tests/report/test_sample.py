@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.report.figure import read_csv
-from simswarm.report.sample import Sample, ecdf, quantile_rows, share_interval
+from simswarm.report.sample import Sample, build_quantile_rows, compute_wilson_interval, ecdf
 
 seconds = st.floats(0.001, 1000, allow_nan=False)
 
@@ -24,7 +24,7 @@ def test_without_censoring_a_quantile_is_an_order_statistic(values):
 
 
 @given(st.lists(seconds, min_size=1, max_size=20), st.integers(1, 20))
-def test_runs_that_never_got_there_keep_the_curve_below_one(values, never):
+def test_censored_runs_keep_the_curve_below_one(values, never):
     sample = Sample(tuple(values), (1000.0,) * never)
     _, shares = sample.curve()
     assert shares[-1] == pytest.approx(len(values) / (len(values) + never))
@@ -32,7 +32,7 @@ def test_runs_that_never_got_there_keep_the_curve_below_one(values, never):
 
 
 def test_the_share_interval_is_wilsons():
-    low, high = share_interval(8, 10)
+    low, high = compute_wilson_interval(8, 10)
     assert (round(low, 4), round(high, 4)) == (0.4902, 0.9433)
 
 
@@ -43,7 +43,7 @@ def test_a_figure_comes_with_its_numbers(tmp_path):
     assert "svg" in svg.read_text()[:200]
     rows = read_csv(csv)
     assert [row["sample"] for row in rows if float(row["share"]) > 0].count("3 managers") == 3
-    assert quantile_rows(samples)[0] == {
+    assert build_quantile_rows(samples)[0] == {
         "sample": "3 managers", "runs": 3, "censored": 1, "p1": 9.5, "p10": 9.5, "p50": 12.0,
         "p90": None, "p99": None, "min": 9.5, "max": None,
     }  # fmt: skip
@@ -63,7 +63,7 @@ def test_nothing_to_draw_is_an_error_not_an_empty_figure():
 
 def test_a_censored_quantile_is_a_lower_bound():
     sample = Sample((10.0, 20.0), (55.09, 70.0))
-    assert sample.words == "p50 20.00  p90 > 70 s  p99 > 70 s  (2 of 4 runs > 55 s)"
+    assert sample.summary == "p50 20.00  p90 > 70 s  p99 > 70 s  (2 of 4 runs > 55 s)"
     assert sample.quantile_columns([50, 75]) == {
         "p50": 20, "p50_above": None, "p75": None, "p75_above": 55.09,
     }  # fmt: skip

@@ -14,14 +14,14 @@ import simswarm
 from simswarm.live.docker_swarm.world import DockerWorld
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.live.support import LIVE_ACTIONS, check_live
+from simswarm.live.support import LIVE_ACTIONS, check_live_support
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.results.run import Run
-from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.scenario.loading.schema import json_schema
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, actions
-from simswarm.scenario.model.event import ACTIONS, select_verbs
+from simswarm.scenario.model.event import ACTIONS, filter_action_keys
 from simswarm.swarm.wire.control import ListNodes
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.world import World
@@ -75,9 +75,9 @@ PREREQUISITES = {
 """The earlier action without which an example would have nothing to do."""
 
 CLASSES = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
-SWARM_ACTIONS = select_verbs(lambda action: action.runs != "raft_only")
-UNDOABLE = select_verbs(lambda action: action.can_undo)
-LASTING_FAULTS = select_verbs(
+SWARM_ACTIONS = filter_action_keys(lambda action: action.runs != "raft_only")
+UNDOABLE = filter_action_keys(lambda action: action.can_undo)
+LASTING_FAULTS = filter_action_keys(
     lambda action: action.is_fault and action.can_undo and action.runs != "raft_only"
 )
 
@@ -164,7 +164,7 @@ def test_every_action_has_a_row_in_the_reference():
 
 
 def test_the_page_on_live_runs_lists_the_refused_actions():
-    lines = (ROOT / "docs/how-to/live.md").read_text().split("\n## Images")[0].splitlines()
+    lines = (ROOT / "docs/reference/live.md").read_text().split("\n## Images")[0].splitlines()
     rows = "".join(line.split("|")[1] for line in lines if "| refused" in line)
     listed = {verb for verb in SWARM_ACTIONS if f"`{verb}`" in rows}
     assert listed == set(SWARM_ACTIONS) - set(LIVE_ACTIONS)
@@ -182,7 +182,7 @@ def test_the_json_schema_accepts_every_example():
 @pytest.mark.parametrize("verb", ACTIONS)
 def test_an_action_with_its_own_short_form_describes_it_for_the_json_schema(verb):
     own = vars(CLASSES[verb]).keys()
-    if "_expand" in own:
+    if "_expand_shorthand" in own:
         assert own & {"other_shapes", "__get_pydantic_json_schema__"}
 
 
@@ -212,9 +212,9 @@ def test_an_action_that_accepts_a_duration_is_undone(verb):
 
 
 @pytest.mark.parametrize("verb", LASTING_FAULTS)
-def test_a_fault_without_an_end_is_known_to_be_in_force(verb):
+def test_a_fault_without_an_end_is_reported_as_active(verb):
     _, executor = run_with_executor(write_example(verb).replace("for: 1s, ", ""))
-    assert executor.active_faults() or executor.machine_faults.wrong_timing()
+    assert executor.describe_active_faults() or executor.machine_faults.describe_timing_faults()
 
 
 @pytest.mark.parametrize(
@@ -234,9 +234,9 @@ def test_a_live_action_calls_only_methods_that_live_worlds_have(verb):
 @pytest.mark.slow
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
 def test_live_runs_refuse_an_action_as_it_declares(verb):
-    reading, _ = read(write_example(verb), {})
+    reading, _ = read_scenario(write_example(verb), {})
     refused = [
-        any(problem.code == "E401" for problem in check_live(reading, options))
+        any(problem.code == "E401" for problem in check_live_support(reading, options))
         for options in (LiveOptions(), LiveOptions(kind="docker"), LiveOptions(engine="none"))
     ]
     is_simulated = verb not in LIVE_ACTIONS
@@ -247,7 +247,7 @@ def test_live_runs_refuse_an_action_as_it_declares(verb):
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
 def test_an_action_survives_locking(verb):
     scenario = load_scenario(write_example(verb))
-    assert load_scenario(lock(scenario)).events == scenario.events
+    assert load_scenario(format_locked_scenario(scenario)).events == scenario.events
 
 
 @pytest.mark.slow
@@ -256,6 +256,6 @@ def test_an_action_survives_locking(verb):
 )
 def test_an_action_whose_target_matches_no_node_leaves_the_run_undecided(verb):
     run, executor = run_with_executor(write_example(verb, target="zone=nowhere"))
-    assert "example" in executor._view.action_results.idle, "call _record with idle"
+    assert "example" in executor._view.action_results.idle, "call _record_firing with idle"
     assert run.verdict == "undecided"
     assert [(premise.event, premise.cause) for premise in run.unmet_premises] == [(1, "target")]

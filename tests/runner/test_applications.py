@@ -1,4 +1,4 @@
-"""Requests take time, services call each other, and a load balancer needs time to notice."""
+"""Simulated applications: request latency, calls between services, and load balancer checks."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from simswarm.cli.app import run as cli
 from simswarm.report.story import Story
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_locked, load_scenario
@@ -20,7 +20,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import servers
 from simswarm.worlds.sim.traffic.exchange import Exchange
-from simswarm.worlds.sim.traffic.tcp import tables_of
+from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 
 
 def on(node: str, **more: Any) -> dict[str, Any]:
@@ -52,13 +52,14 @@ def flow_of(done: Run) -> dict[str, Any]:
 
 def failures(done: Run) -> list[dict[str, Any]]:
     return [
-        dict(one.fields) | {"sent": one.t / SECOND - one.get("duration"), "entry": one.node}
-        for one in done.trace.records("request.failed")
+        dict(record.fields)
+        | {"sent": record.t / SECOND - record.get("duration"), "entry": record.node}
+        for record in done.trace.records("request.failed")
     ]
 
 
 def causes(done: Run) -> set[str]:
-    return {one["cause"] for one in failures(done)}
+    return {failure["cause"] for failure in failures(done)}
 
 
 # ── a request is an exchange ─────────────────────────────────────────────────────────────────
@@ -79,7 +80,7 @@ def test_a_short_cut_delays_requests_and_fails_none(connections, p99):
     assert flow["latency"]["p99"] == pytest.approx(p99, abs=0.05)
 
 
-def test_losses_slow_a_large_answer_down():
+def test_losses_slow_a_large_response_down():
     def median(loss: str) -> float | None:
         lossy = [{"at": "0s", "link": {"loss": loss, "only": "overlay"}}]
         flow = {"size": "10m", "rate": "1/s", "timeout": "8s"}
@@ -96,14 +97,14 @@ def test_a_download_dies_with_its_container():
         {"at": "3s", "container": {"target": "web.1", "exit": 1}},
     ]
     done = run({"web": WEB}, {"size": "5m", "rate": "1/s", "timeout": "1m"}, events=events)
-    open_then = [one for one in failures(done) if one["sent"] < 3]
+    open_then = [failure for failure in failures(done) if failure["sent"] < 3]
     assert [one["error"] for one in open_then] == ["connection reset"] * 3
 
 
 def test_a_request_to_a_node_that_loses_power_gets_no_reset():
     slow = {"web": {"takes": "2s"}}
     done = run({"web": WEB}, applications=slow, events=[{"at": "3s", "crash": "w1"}])
-    assert {one["error"] for one in failures(done) if one["sent"] < 3} == {"timed out"}
+    assert {failure["error"] for failure in failures(done) if failure["sent"] < 3} == {"timed out"}
 
 
 @pytest.mark.parametrize(
@@ -125,16 +126,18 @@ def test_open_requests_at_a_stop(sigterm, grace, lost, code):
         events=[{"at": "6s", "scale": {"web": 0}}],
         until="20s",
     )
-    resets = [one for one in failures(done) if one["error"] == "connection reset"]
+    resets = [failure for failure in failures(done) if failure["error"] == "connection reset"]
     assert len(resets) == pytest.approx(10 * lost, abs=4 * bool(lost))
-    (end,) = [one for one in done.trace.records("engine.container") if one.get("action") == "die"]
+    (end,) = [
+        record for record in done.trace.records("engine.container") if record.get("action") == "die"
+    ]
     assert end.get("exit_code") == code
 
 
-def test_the_answer_needs_the_tables_of_the_server():
+def test_the_response_needs_the_tables_of_the_server():
     runner = ScenarioRunner(scenario({"web": WEB}, {"timeout": "1s"}))
     runner.form()
-    tables = tables_of(runner.world.host("w1"))
+    tables = get_routing_tables(runner.world.host("w1"))
     tables.overlays[tables.discovery.ingress].reachable.clear()
     runner.advance(3 * SECOND)
     assert causes(runner.finish()) == {"w1 doesn't know the way back to m1"}
@@ -150,7 +153,11 @@ def test_after_all_managers_restart_requests_can_fail_while_every_name_is_right(
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
     assert all(invariant.holds for invariant in done.invariants)
     assert {premise.cause for premise in done.unmet_premises} == {"trigger"}  # after `until`
-    lost = {(one["error"], one["cause"]) for one in failures(done) if 85 <= one["sent"] < 100}
+    lost = {
+        (failure["error"], failure["cause"])
+        for failure in failures(done)
+        if 85 <= failure["sent"] < 100
+    }
     assert lost >= {("timed out", f"m3 doesn't know the way back to {node}") for node in workers}
 
 
@@ -158,7 +165,7 @@ def test_a_server_that_has_answered_a_caller_no_longer_needs_the_tables():
     runner = ScenarioRunner(scenario({"web": WEB}, {"timeout": "1s"}))
     runner.form()
     runner.advance(SECOND)
-    tables = tables_of(runner.world.host("w1"))
+    tables = get_routing_tables(runner.world.host("w1"))
     tables.overlays[tables.discovery.ingress].reachable.clear()
     runner.advance(3 * SECOND)
     assert causes(runner.finish()) == set()
@@ -170,12 +177,12 @@ SHOP = {"web": WEB, "db": on("w2")}
 DB_DIES = [{"at": "2s", "crash": "w2"}]
 
 
-def test_a_request_fails_with_what_it_calls_and_the_story_says_so_once():
+def test_a_request_fails_with_its_dependency_and_the_story_reports_it_once():
     calls = {"web": {"calls": ["db"]}}
     done = run(SHOP, {"name": "customers"}, applications=calls, events=DB_DIES, until="20s")
-    assert {(one["caller"], one["callee"], one["cause"]) for one in failures(done)} == {
-        ("web", "db", "db is down")
-    }
+    assert {
+        (failure["caller"], failure["callee"], failure["cause"]) for failure in failures(done)
+    } == {("web", "db", "db is down")}
     told = [line.text for line in Story().tell(done.records) if "customers" in line.text]
     assert told == ["customers of web fail: db is down (timed out)"]
     assert flow_of(done)["reached"] == ["db", "web"]
@@ -260,7 +267,7 @@ def test_a_proxy_keeps_an_old_address_as_long_as_it_resolves(resolve, until):
         events=REPLACED,
         until="30s",
     )
-    last = max((one["sent"] for one in failures(done)), default=0)
+    last = max((failure["sent"] for failure in failures(done)), default=0)
     assert last == pytest.approx(until, abs=1.5)
     assert ("proxy still uses the address of an old task of web" in causes(done)) == bool(until)
 
@@ -300,7 +307,7 @@ def test_a_quorum_counts_members_that_are_down(lost, expected):
     }
     keys = {"applications": {"web": {"calls": ["db"]}, "db": {"state": "quorum"}}, "until": "30s"}
     done = run(services, events=[{"at": "1s", "crash": lost}], **keys)
-    assert {one["cause"] for one in failures(done) if one["sent"] > 20} == expected
+    assert {failure["cause"] for failure in failures(done) if failure["sent"] > 20} == expected
 
 
 def test_a_member_that_is_not_healthy_yet_does_not_count_for_a_quorum():
@@ -310,11 +317,15 @@ def test_a_member_that_is_not_healthy_yet_does_not_count_for_a_quorum():
         "images": {"checked:1": {"listen": "0s", "healthy": "20s"}},
         "events": [{"at": "0s", "docker": "service update --force two"}],
     }
-    late = [one for one in failures(run(services, {"rate": "2/s"}, **keys)) if one["sent"] > 8]
+    late = [
+        failure
+        for failure in failures(run(services, {"rate": "2/s"}, **keys))
+        if failure["sent"] > 8
+    ]
     assert {one["cause"] for one in late} == {"one has no quorum"}
 
 
-def test_a_container_exits_until_what_it_needs_answers():
+def test_a_container_exits_until_its_dependency_responds():
     services = {"web": WEB, "db": on("w2", image="slow:1")}
     keys = {
         "applications": {"web": {"needs": {"db": "exit"}}},
@@ -326,18 +337,18 @@ def test_a_container_exits_until_what_it_needs_answers():
 
 
 @pytest.mark.parametrize(("keys", "gives_up"), [({}, False), ({"needs_timeout": "1s"}, True)])
-def test_a_starting_container_waits_for_an_answer_until_its_timeout(keys, gives_up):
+def test_a_starting_container_waits_for_a_response_until_its_timeout(keys, gives_up):
     applications = {"web": {"needs": {"db": "exit"}, **keys}, "db": {"takes": "2s"}}
     done = run(SHOP, {"rate": "1/s"}, applications=applications, begin=None, until="20s")
-    errors = {one.get("error") for one in done.trace.records("application.needs")}
+    errors = {record.get("error") for record in done.trace.records("application.needs")}
     assert ("timed out" in errors) == gives_up
 
 
-def test_a_container_turns_unhealthy_without_what_it_needs():
+def test_a_container_turns_unhealthy_without_its_dependency():
     checked = WEB | {"healthcheck": {"test": ["CMD", "check"], "interval": "1s", "timeout": "1s"}}
     needs = {"web": {"needs": {"db": "unhealthy"}, "calls": []}}
     done = run(SHOP | {"web": checked}, applications=needs, events=DB_DIES, until="15s")
-    assert 5 < min(one["sent"] for one in failures(done)) < 10
+    assert 5 < min(failure["sent"] for failure in failures(done)) < 10
     assert causes(done) == {"web is down"}
 
 
@@ -356,15 +367,15 @@ def test_a_container_turns_unhealthy_without_what_it_needs():
 def test_requests_go_to_a_dead_entry_node_until_the_balancer_notices(balancer, earliest, latest):
     flow = {"entry": ["w1", "w2"], "balancer": balancer, "timeout": "500ms"}
     done = run({"web": WEB}, flow, events=DB_DIES, until="15s")
-    assert earliest <= max((one["sent"] for one in failures(done)), default=0) <= latest
+    assert earliest <= max((failure["sent"] for failure in failures(done)), default=0) <= latest
     assert causes(done) <= {"w2 is down"}
 
 
 def test_the_balancer_takes_a_node_back_after_two_good_checks():
     flow = {"entry": "w2", "balancer": {"check": "1s", "failures": 1}, "timeout": "100ms"}
     done = run({"web": WEB}, flow, events=[{"at": "2s", "pause": "w2", "for": "3s"}])
-    changes = [one for one in done.trace.records("traffic.balancer") if one.t > 0]
-    assert [one.get("action") for one in changes] == ["drop", "restore"]
+    changes = [record for record in done.trace.records("traffic.balancer") if record.t > 0]
+    assert [change.get("action") for change in changes] == ["drop", "restore"]
     assert 6 <= changes[1].t / SECOND <= 7
     assert causes(done) == {"w2 is frozen", "the load balancer has dropped all nodes"}
 
@@ -386,7 +397,7 @@ def test_a_host_port_is_known_to_the_balancer_from_the_start():
 
 
 def test_too_many_open_requests_leave_the_verdict_undecided(monkeypatch):
-    monkeypatch.setattr(servers, "MOST_EXCHANGES", 20)
+    monkeypatch.setattr(servers, "MAX_OPEN_EXCHANGES", 20)
     done = run(
         {"web": WEB},
         {"timeout": "1m"},
@@ -400,7 +411,7 @@ def test_too_many_open_requests_leave_the_verdict_undecided(monkeypatch):
 @pytest.mark.parametrize(("size", "takes", "most"), [("1t", "0s", 1000), ("1k", "1h", 60)])
 def test_a_long_request_needs_few_steps(monkeypatch, size, takes, most):
     steps = []
-    for name in ("_step", "_watch_deadline"):
+    for name in ("_advance_request_coroutine", "_check_deadline"):
         method = getattr(Exchange, name)
         monkeypatch.setattr(Exchange, name, lambda *args, to=method: steps.append(to(*args)))
     flow = {"rate": "1/m", "timeout": "2m", "size": size}
@@ -409,7 +420,7 @@ def test_a_long_request_needs_few_steps(monkeypatch, size, takes, most):
 
 
 def test_retries_that_fail_at_once_are_limited_and_freed(monkeypatch):
-    monkeypatch.setattr(servers, "MOST_RETRIES", 30)
+    monkeypatch.setattr(servers, "MAX_RETRIES_PER_SECOND", 30)
     retrying = {"web": {"calls": ["db"], "retries": 100}}
     gone = [{"at": "0s", "remove": "db"}]
     runner = ScenarioRunner(scenario(SHOP, applications=retrying, events=gone))
@@ -424,9 +435,9 @@ def test_retries_that_fail_at_once_are_limited_and_freed(monkeypatch):
     monkeypatch.setattr(Exchange, "start", note_and_start)
     runner.advance(6 * SECOND)
     requests = calls = 10
-    assert requests + calls < len(started) <= requests + calls + 2 * servers.MOST_RETRIES
+    assert requests + calls < len(started) <= requests + calls + 2 * servers.MAX_RETRIES_PER_SECOND
     gc.collect()
-    assert all(one() is None or not one().is_over for one in started)
+    assert all(one() is None or not one().is_reported for one in started)
 
 
 def test_a_storm_of_retries_is_bounded():
@@ -440,7 +451,7 @@ def test_a_storm_of_retries_is_bounded():
     runner = ScenarioRunner(scenario(services, {"rate": "12/m"}, applications=chain, events=gone))
     runner.simulation.traffic.traced = 2
     calls = runner.run().trace.records("request.call")
-    assert servers.MOST_CALLS <= len(calls) <= servers.MOST_CALLS + len(names)
+    assert servers.MAX_CALLS_PER_REQUEST <= len(calls) <= servers.MAX_CALLS_PER_REQUEST + len(names)
 
 
 def test_replays_and_forks_include_the_applications():
@@ -449,7 +460,7 @@ def test_replays_and_forks_include_the_applications():
 
     plain = shop("5ms..9ms")
     assert play(load_locked(plain.lock())).digest == plain.digest != shop("5ms..8ms").digest
-    fork = play(forked(plain.scenario, 3 * SECOND, ["crash: w2"]))
+    fork = play(fork_scenario(plain.scenario, 3 * SECOND, ["crash: w2"]))
     before = [play(one.scenario, until=3 * SECOND - 1).digest for one in (plain, fork)]
     assert before[0] == before[1]
     assert (causes(plain), causes(fork)) == (set(), {"db is down"})

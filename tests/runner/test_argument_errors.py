@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import numpy as np
 import pytest
 
 import simswarm
+from simswarm import lab
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.testing import DockerSwarm
 
@@ -21,3 +23,22 @@ def test_the_error_names_the_argument(name):
     with pytest.raises(ScenarioError, match="managers=0") as raised:
         CALLS[name]()
     assert "--set" not in str(raised.value)
+
+
+SEEDED_CALLS = {
+    "run": lambda seed: simswarm.run("leader-crash", seed=seed),
+    "Cluster": lambda seed: simswarm.Cluster(seed=seed),
+    "hunt": lambda seed: lab.hunt(lab.adapt_raft(lab.VERSIONS["ada-corrected"]), seeds=[seed]),
+}
+
+
+@pytest.mark.parametrize("seed", ["x", -1, 1.5, True])
+@pytest.mark.parametrize("name", SEEDED_CALLS)
+def test_an_invalid_seed_is_refused(name, seed):
+    with pytest.raises(simswarm.InvalidSpec, match="expected a non-negative integer"):
+        SEEDED_CALLS[name](seed)
+
+
+def test_a_numpy_integer_is_a_valid_seed():
+    text = "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 1s\n"
+    assert simswarm.run(text, seed=np.int64(7)).digest == simswarm.run(text, seed=7).digest

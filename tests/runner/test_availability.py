@@ -1,4 +1,4 @@
-"""`availability`: flows by themselves, downtime, and what the requests can't confirm."""
+"""The `availability` expectation: separate flows, downtime, and limits of measurement."""
 
 from __future__ import annotations
 
@@ -60,7 +60,10 @@ def judged(limits: dict, rate: str, fails: Fails) -> ExpectationResult:
         ({"max_downtime": "0s"}, "down for 4.5 s for 'few' (at most 0 s, margin -4.5 s)"),
         ({"failed_requests": "5%"}, "10 of 40 requests of 'few' failed (25%, at most 5%)"),
         ({"failed_requests": 9}, "10 failed requests of 'few' (at most 9)"),
-        ({"latency": {"p90": "1s"}}, "p90 of latencies of 'few' is too slow, since 10 of 40"),
+        (
+            {"latency": {"p90": "1s"}},
+            "p90 of latencies of 'few' exceeds the limit, because 10 of 40",
+        ),
     ],
 )
 def test_a_flow_that_works_does_not_hide_one_that_fails(limits, message):
@@ -93,17 +96,17 @@ def test_a_flow_that_works_does_not_hide_one_that_fails(limits, message):
         ("6/m", "1s", between(0, 15), "fail"),
     ],
 )
-def test_downtime_is_judged_as_finely_as_the_requests_allow(rate, limit, fails, verdict):
+def test_downtime_is_evaluated_as_finely_as_the_requests_allow(rate, limit, fails, verdict):
     assert judged({"max_downtime": limit}, rate, fails).verdict == verdict
 
 
 @pytest.mark.parametrize(("limit", "verdict"), [("1%", "pass"), ("0.9%", "fail")])
-def test_a_share_is_judged_over_the_whole_window(limit, verdict):
+def test_a_share_is_evaluated_over_the_whole_window(limit, verdict):
     found = judged({"failed_requests": limit}, "10/s", between(0, 0.2))
     assert (found.verdict, found.measured) == (verdict, 1)
 
 
-def test_a_share_is_not_judged_on_a_part_of_its_window():
+def test_a_share_is_not_evaluated_on_a_part_of_its_window():
     found = judged({"failed_requests": "1%", "during": "0s..1h"}, "10/s", between(0, 10))
     assert (found.verdict, found.partial) == ("undecided", True)
 
@@ -195,12 +198,14 @@ stack:
 NO_FAILURE = "expect: [availability: {service: web, failed_requests: 0}, at_end: time == 4.0]\n"
 
 
-def test_requests_that_are_under_way_at_the_end_are_waited_for_and_no_event_fires():
+def test_requests_that_are_in_flight_at_the_end_are_waited_for_and_no_event_fires():
     run = simswarm.run(
         f"{WEB}{NO_FAILURE}until: 4s\nevents: [{{at: 5s, crash: w1}}]\n"
         "applications: {web: {takes: 70s}}\ntraffic: [{to: web, rate: 1/s, timeout: 2m}]"
     )
-    assert [(one.verdict, one.partial) for one in run.expectations] == [("pass", False)] * 2
+    assert [(expectation.verdict, expectation.partial) for expectation in run.expectations] == [
+        ("pass", False)
+    ] * 2
     assert 73 < run.result["simulated_seconds"] < 75
 
 
@@ -214,7 +219,7 @@ def test_an_outage_just_before_the_end_fails_and_replays():
 
 
 @pytest.mark.parametrize(("limit", "verdict"), [("20s", "fail"), ("40s", "pass")])
-def test_a_run_goes_on_while_no_container_listens(limit, verdict):
+def test_a_run_continues_while_no_container_listens(limit, verdict):
     (found,) = simswarm.run(
         f'{WEB}images: {{"web:2": {{listen: 30s}}}}\n'
         'events: [{at: 1s, update: {service: web, image: "web:2"}}]\n'
@@ -225,7 +230,7 @@ def test_a_run_goes_on_while_no_container_listens(limit, verdict):
     assert "because no container listens" in found.message
 
 
-def test_a_run_goes_on_while_requests_hang():
+def test_a_run_continues_while_requests_hang():
     (found,) = simswarm.run(
         f"{WEB}traffic: [{{to: web, rate: 1/s, entry: m1, timeout: 20s}}]\n"
         "events: [{at: 2s, link: {loss: 100%, only: overlay}}]\n"
@@ -288,8 +293,8 @@ until: 2s
 @pytest.mark.parametrize(
     ("limits", "message"),
     [
-        ("max_downtime: 0s", "availability needs a service or a flow"),
-        ("service: web, failed_requests: 0.1", "a percentage needs a %, such as 5% or 0.1%"),
+        ("max_downtime: 0s", "an 'availability' expectation requires 'service' or 'flow'"),
+        ("service: web, failed_requests: 0.1", "a percentage needs a % sign, such as 5% or 0.1%"),
         ("service: web, failed_requests: -1", "expected at least 0, found -1"),
     ],
 )

@@ -6,13 +6,13 @@ import pytest
 
 import simswarm
 from simswarm.check.invariant import Invariant
-from simswarm.report.timeline import event_marks
+from simswarm.report.timeline import build_event_labels
 from simswarm.runner.cluster import NotConverged
 from simswarm.runner.explain import explain_task
-from simswarm.runner.fork import forked
-from simswarm.runner.results.bundle import Bundle, first_difference
+from simswarm.runner.fork import fork_scenario
+from simswarm.runner.results.bundle import Bundle, find_first_difference
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.runner.state.readiness import unknown_member
+from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
@@ -54,7 +54,7 @@ expect:
   - {always: "nodes.w1.gossip_mismatch == '' && nodes.m1.gossip_mismatch == ''"}
 """
     done = simswarm.run(text('ports: ["80:80"]', "{listen: 0s}", more))
-    assert [one.verdict for one in done.expectations] == ["pass", "pass"]
+    assert [expectation.verdict for expectation in done.expectations] == ["pass", "pass"]
 
 
 @pytest.mark.parametrize(
@@ -68,11 +68,11 @@ expect:
         ("deploy: {restart_policy: {condition: on-failure}}", "{exit: 1s}", "web runs 0 tasks"),
     ],
 )
-def test_what_counts_as_ready(service, image, opening):
+def test_the_run_begins_when_the_stacks_count_as_ready(service, image, opening):
     done = simswarm.run(text(service, image, "until: 1s"))
     assert done.verdict == "pass"
     assert done.story()[0].endswith(opening)
-    assert not [one for one in done.trace.records("engine.container") if one.t >= 0]
+    assert not [record for record in done.trace.records("engine.container") if record.t >= 0]
 
 
 @pytest.mark.slow
@@ -112,18 +112,20 @@ def test_explain_repeats_a_decision_from_before_time_0():
     found = explain_task(load_scenario(text()), "web.1", SECOND)
     assert found.decided < found.since < 0
     assert found.decision is not None
-    assert [one.node for one in found.decision.candidates if one.chosen] == [found.node]
+    assert [candidate.node for candidate in found.decision.candidates if candidate.chosen] == [
+        found.node
+    ]
 
 
 def test_a_run_that_never_began_can_be_shown_at_any_time():
-    runner = ScenarioRunner.replayed(load_scenario(text(NOWHERE)), 7 * SECOND)
+    runner = ScenarioRunner.replay_until(load_scenario(text(NOWHERE)), 7 * SECOND)
     assert (runner.end, runner.world.t) == (7 * SECOND, 7 * SECOND + 1)
 
 
 def test_a_fork_is_the_same_run_up_to_its_moment():
     scenario = load_scenario(text(more="until: 9s"))
-    runs = play(scenario), play(forked(scenario, 5 * SECOND, ["scale: {web: 2}"]))
-    plain, fork = ([one for one in run.records if one.t < 5 * SECOND] for run in runs)
+    runs = play(scenario), play(fork_scenario(scenario, 5 * SECOND, ["scale: {web: 2}"]))
+    plain, fork = ([record for record in run.records if record.t < 5 * SECOND] for run in runs)
     assert plain == fork
     assert runs[0].digest != runs[1].digest
 
@@ -131,7 +133,7 @@ def test_a_fork_is_the_same_run_up_to_its_moment():
 def test_the_first_difference_is_not_merely_another_time_0(tmp_path):
     runs = (simswarm.run(text(image=f"{{listen: {n}s}}", more="until: 1s")) for n in (2, 9))
     a, b = (Bundle(run.save(folder=tmp_path)) for run in runs)
-    assert first_difference(a, b)["a"]["kind"] == "engine.listen"
+    assert find_first_difference(a, b)["a"]["kind"] == "engine.listen"
 
 
 def test_violations_are_dated_from_time_0_while_the_clock_runs_on():
@@ -169,17 +171,17 @@ def test_serve_refuses_a_swarm_that_never_converges():
 
 
 def test_a_swarm_that_is_not_formed_is_refused():
-    with pytest.raises(ScenarioError, match="isn't formed"):
+    with pytest.raises(ScenarioError, match="requires a swarm that is already formed"):
         load_scenario("simswarm: 1\nbegin: converged\ncluster: {formed: false}\n")
 
 
 def test_plots_name_a_deploy_by_its_id():
     event = "events: [{id: v2, at: 1s, deploy: {stack: {services: {web: {image: 'web:2'}}}}}]"
     records = [
-        {"t": one.t / 1e9, "kind": one.kind, "node": one.node, **dict(one.fields)}
-        for one in simswarm.run(text(more=f"until: 2s\n{event}")).records
+        {"t": record.t / 1e9, "kind": record.kind, "node": record.node, **dict(record.fields)}
+        for record in simswarm.run(text(more=f"until: 2s\n{event}")).records
     ]
-    assert event_marks(records) == [(1.0, "v2: stack deploy")]
+    assert build_event_labels(records) == [(1.0, "v2: stack deploy")]
 
 
 @pytest.mark.slow
@@ -195,9 +197,9 @@ until: 1ms
     def hole_at_time_0(seed: int) -> str:
         runner = ScenarioRunner(load_scenario(scenario, {"seed": seed}))
         runner.run()
-        return unknown_member(runner.simulation.view)
+        return describe_missed_join(runner.simulation.view)
 
     with monkeypatch.context() as patched:
-        patched.setattr("simswarm.runner.runner.unknown_member", lambda view: "")
+        patched.setattr("simswarm.runner.runner.describe_missed_join", lambda view: "")
         seed = next(filter(hole_at_time_0, range(1, 100)))
     assert hole_at_time_0(seed) == ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.runner.boots import Boots
+from simswarm.runner.boots import BootTracker
 from simswarm.runner.bootstrap import build_world
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
@@ -19,11 +19,11 @@ def test_a_host_that_needs_three_seconds_is_started_that_much_earlier(
 ):
     scenario = Scenario.model_validate({"simswarm": 1, "name": "x", "cluster": {"node": node}})
     world, begun = build_world(scenario, 1), []
-    world.own_boot_time = 3 * SECOND
+    world.expected_boot_duration = 3 * SECOND
     monkeypatch.setattr(world, "begin_boot", lambda name, rest: begun.append((world.t, rest)))
     world.mark_origin()
-    boots = Boots(world, scenario.cluster, lambda name: None)
-    boots.set_off("w1", is_off=True)
+    boots = BootTracker(world, scenario.cluster, lambda name: None)
+    boots.set_powered_off("w1", is_off=True)
     boots.switch_on("w1")
     world.run(60 * SECOND)
     assert begun == [(starts_after * SECOND, held_for * SECOND)]

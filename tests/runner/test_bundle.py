@@ -1,4 +1,4 @@
-"""Run bundles: what is in them, that it is data, and what is refused."""
+"""Run bundles: their contents, and the refusal of invalid ones."""
 
 from __future__ import annotations
 
@@ -9,8 +9,14 @@ import zipfile
 import pytest
 
 import simswarm
-from simswarm.runner.results.bundle import Bundle, BundleError, bundle_name, compare, write_trace
-from simswarm.runner.results.result import ENGINE
+from simswarm.runner.results.bundle import (
+    Bundle,
+    BundleError,
+    compare_bundles,
+    format_bundle_name,
+    write_trace,
+)
+from simswarm.runner.results.result import MODEL_VERSION
 
 TEXT = """\
 simswarm: 1
@@ -44,7 +50,7 @@ def test_a_bundle_holds_what_its_contract_says(run, bundle):
     assert "views/index.json" in names
     assert bundle.result["digest"] == run.digest
     assert bundle.result["bundle"] == str(bundle.path)
-    assert bundle.meta["engine"] == ENGINE
+    assert bundle.meta["model_version"] == MODEL_VERSION
     assert list(bundle.lines()) == [record.line() for record in run.records]
     assert [view["t"] for view in bundle.views] == sorted(view["t"] for view in bundle.views)
     assert (
@@ -72,8 +78,8 @@ def test_equal_runs_give_equal_parts_bar_timing(run, tmp_path):
     assert results[0] == results[1]
 
 
-def test_a_name_tells_scenario_seed_and_digest(run):
-    assert bundle_name("tiny", 7, "sha256:0123456789") == "tiny-7-012345.swrun"
+def test_a_bundle_name_contains_scenario_seed_and_digest(run):
+    assert format_bundle_name("tiny", 7, "sha256:0123456789") == "tiny-7-012345.swrun"
 
 
 def test_a_trace_file_is_compressed_by_its_name(run, tmp_path):
@@ -84,7 +90,7 @@ def test_a_trace_file_is_compressed_by_its_name(run, tmp_path):
     assert json.loads(plain.splitlines()[0])["t"] < 0
 
 
-def test_what_is_no_bundle_is_refused(tmp_path):
+def test_an_invalid_bundle_is_refused(tmp_path):
     with pytest.raises(BundleError, match="there is no such file"):
         Bundle(tmp_path / "none.swrun")
     other = tmp_path / "other.swrun"
@@ -101,7 +107,7 @@ def test_what_is_no_bundle_is_refused(tmp_path):
     ("part", "data", "words"),
     [
         ("meta.json", b"{", "meta.json is damaged"),
-        ("meta.json", b'{"format": 9}', "a bundle of format 9"),
+        ("meta.json", b'{"format": 9}', "unsupported bundle format 9"),
         ("result.json", b"[]", "result.json is damaged"),
         ("trace.ndjson.gz", b"\x1f\x8bnonsense", "its trace is damaged"),
         ("trace.ndjson.gz", gzip.compress(b'{"t": 1\n', mtime=0), "its trace is damaged"),
@@ -136,12 +142,12 @@ def test_damage_is_named(bundle, tmp_path, part, data, words):
 
 def test_two_runs_are_compared_record_by_record_and_by_outcome(run, bundle, tmp_path):
     other = simswarm.run(TEXT, seed=2)
-    found = compare(bundle, Bundle(other.save(tmp_path / "other.swrun")))
+    found = compare_bundles(bundle, Bundle(other.save(tmp_path / "other.swrun")))
     assert not found["identical"]
     first = found["first_difference"]
     assert first["a"] != first["b"]
     assert first["t"] == min(first["a"]["t"], first["b"]["t"])
     assert found["expectations"][0]["verdicts"] == ["pass", "pass"]
-    same = compare(bundle, bundle)
+    same = compare_bundles(bundle, bundle)
     assert same["identical"]
     assert same["first_difference"] is None

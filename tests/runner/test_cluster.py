@@ -1,4 +1,4 @@
-"""The swarm that is steered by hand."""
+"""`Cluster`, the Python API for controlling a simulated swarm step by step."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ def test_a_swarm_is_up_and_takes_docker_commands():
     assert swarm.docker("service scale web=4") == "web scaled to 4"
 
 
-def test_time_stands_still_until_it_is_told_to_go_on():
+def test_time_advances_only_on_request():
     swarm = Cluster(1, 0)
     assert swarm.advance(2.5) == 2.5
     assert swarm.advance("1m") == 62.5
     assert swarm.advance(until="2m") == 120.0
     assert swarm.advance(until=60) == 120.0
-    with pytest.raises(ValueError, match="advance takes"):
+    with pytest.raises(ValueError, match=r"advance\(\) takes either"):
         swarm.advance()
     with pytest.raises(ValueError, match="unit"):
         swarm.advance("10")
@@ -73,7 +73,7 @@ def test_a_refused_command_raises_what_docker_prints():
         swarm.docker("service scale nope=1")
 
 
-def test_what_does_not_converge_says_why():
+def test_a_failure_to_converge_reports_the_reason():
     swarm = Cluster(1, 0, images={"ghost": {"pull": "missing"}})
     swarm.docker("service create --name web ghost")
     with pytest.raises(NotConverged, match="web 0/1"):

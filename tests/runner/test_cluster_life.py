@@ -1,4 +1,4 @@
-"""Nodes of a running swarm change: what a scenario shows of it, and that every invariant holds."""
+"""Membership and role changes in a running swarm, during which every invariant holds."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ stack: {services: {web: {image: nginx, deploy: {replicas: 4}}}}
 def run(text: str):
     result = play(load_scenario(HEAD + text, runnable=True)).result
     assert result["verdict"] == "pass", result["expectations"]
-    assert [one["name"] for one in result["invariants"] if one["violations"]] == []
+    assert [
+        invariant["name"] for invariant in result["invariants"] if invariant["violations"]
+    ] == []
     return result
 
 
@@ -44,7 +46,7 @@ expect:
     assert result["raft"]["members"] == ["w1", "w2", "m1"]
 
 
-def test_demotions_that_cannot_be_are_refused_in_swarms_words():
+def test_invalid_demotions_are_refused_with_swarmkits_messages():
     run("""
 events:
   - {at: 5s, crash: m3}
@@ -118,7 +120,7 @@ expect:
 """)
 
 
-def test_who_is_in_a_swarm_joins_no_other_and_who_is_in_none_has_none_to_leave():
+def test_a_member_cannot_join_another_swarm_and_a_non_member_cannot_leave():
     run("""
 events:
   - {id: join, at: 5s, docker: --host w1 swarm join --token SWMTKN-1-x-y m1}
@@ -146,7 +148,7 @@ events:
 """
 
 
-def test_mgr11_a_manager_that_goes_on_alone_has_lost_what_only_the_others_knew():
+def test_mgr11_force_new_cluster_loses_entries_that_only_other_managers_had():
     result = run(
         LOST
         + """
@@ -160,7 +162,7 @@ expect:
     assert result["raft"]["members"] == ["m3", "m1", "m2"]
 
 
-def test_who_goes_on_alone_removes_its_own_containers_and_starts_them_again():
+def test_force_new_cluster_recreates_the_managers_own_containers():
     swarm = simswarm.Cluster(managers=3)
     swarm.docker("service create --name web --replicas 3 app:1")
     swarm.advance("30s")
@@ -175,7 +177,7 @@ def test_who_goes_on_alone_removes_its_own_containers_and_starts_them_again():
     assert sorted(states) == [TaskState.RUNNING, TaskState.FAILED]
 
 
-def test_managers_that_were_given_up_may_elect_one_of_theirs_but_soon_hear_of_it():
+def test_managers_dropped_by_force_new_cluster_may_elect_a_leader_but_soon_learn_of_it():
     run("""
 events:
   - {id: cut, at: 10s, partition: [[m3], [m1, m2, workers]], for: 40s}
@@ -187,7 +189,7 @@ expect:
 """)
 
 
-def test_who_is_no_manager_can_not_go_on_alone():
+def test_a_worker_cannot_force_a_new_cluster():
     run("""
 events:
   - {id: no, at: 5s, docker: --host w1 swarm init --force-new-cluster}
@@ -214,7 +216,7 @@ expect:
     assert result["raft"]["members"] == ["m1", "m3", "m2"]
 
 
-def test_a_manager_that_joins_anew_while_its_old_self_counts_still_makes_four():
+def test_a_manager_that_rejoins_while_its_old_identity_is_a_member_makes_four():
     run("""
 events:
   - {id: wiped, at: 10s, crash: {target: m2, lose: disk}}

@@ -1,4 +1,4 @@
-"""Conditions on tasks, the answers to commands, names in DNS, and flows."""
+"""Conditions on tasks, responses to commands, DNS names, and flows."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ expect:
 """)
 
 
-def test_conditions_see_the_answer_to_the_command_of_an_event():
+def test_conditions_see_the_response_to_the_command_of_an_event():
     assert not not_passed("""
 events:
   - {id: wrong, at: 1s, docker: service inspect nothing}

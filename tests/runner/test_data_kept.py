@@ -42,8 +42,8 @@ def judged(events: str, more: str = "", **changes: str) -> ExpectationResult:
     ("volumes", "verdict", "words"),
     [
         ("pg:/data", "fail", "without the volume pg that its predecessor wrote to on w"),
-        ("shared:/data", "pass", "1 new task had the earlier data"),
-        ("/srv/db:/data", "fail", "without the folder /srv/db"),
+        ("shared:/data", "pass", "1 new task started with the existing data"),
+        ("/srv/db:/data", "fail", "without the directory /srv/db"),
         ("shared:/data, /srv/conf:/conf, pg:/seed:ro", "pass", "1 new task"),
         ("", "fail", "db had no volume"),
     ],
@@ -96,12 +96,12 @@ def test_a_pinned_task_loses_its_data_only_with_the_disk(mode, crash, verdict):
         (
             "drain: w1",
             "0s..end",
-            "db.1 has no new task: its data is on w1, and no node is suitable",
+            "db.1 has no new task: its data is on w1, and the scheduler found no suitable node",
         ),
-        ("crash: w1", "0s..8s", "no new task has replaced an earlier one"),
+        ("crash: w1", "0s..8s", "no task was replaced"),
     ],
 )
-def test_a_task_that_waits_for_its_node_for_good_is_undecided(event, during, message):
+def test_a_task_that_waits_indefinitely_for_its_node_is_undecided(event, during, message):
     found = judged(f"{{at: 10s, {event}}}", "until: 1m", during=during, where=PINNED)
     assert found.message == message
     assert found.verdict == ("pass" if during == "0s..8s" else "undecided")

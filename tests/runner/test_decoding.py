@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.run import play
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.runner import runner
@@ -77,14 +77,14 @@ def test_a_message_that_a_live_node_would_refuse_ends_the_run(is_large, monkeypa
 
 def test_a_request_that_a_live_node_would_refuse_ends_the_run(monkeypatch):
     send_with_wrong_type(monkeypatch, UpdateService, "version")
-    with pytest.raises(AssertionError, match="no node can decode this UpdateService"):
+    with pytest.raises(AssertionError, match="can't decode the encoded UpdateService"):
         simswarm.run(SCENARIO)
 
 
 def test_a_hunt_notices_a_message_that_a_live_node_would_refuse(monkeypatch):
-    assert play(plan_of(3, "swarm")).verdict == "held"
+    assert play(generate_plan(3, "swarm")).verdict == "passed"
     send_with_wrong_type(monkeypatch, AppendEntries, "commit")
-    assert "not a message" in play(plan_of(3, "swarm")).message
+    assert "not a message" in play(generate_plan(3, "swarm")).message
 
 
 def test_followers_decode_the_entries_that_this_process_has_proposed():

@@ -1,4 +1,4 @@
-"""Docker command lines on a simulated swarm: what they do, and what they print."""
+"""The effects and output of docker command lines on a simulated swarm."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def refused(swarm, line) -> str:
     return raised.value.message
 
 
-def test_a_stack_comes_is_looked_at_and_goes(shop):
+def test_a_stack_is_deployed_inspected_and_removed(shop):
     said = shop.docker("stack deploy -c shop.yml shop").splitlines()
     assert said == [
         "Creating network shop_default",
@@ -81,7 +81,7 @@ def test_secrets_and_configs_by_hand(shop):
     )
 
 
-def test_nodes(shop):
+def test_node_commands_work(shop):
     lines = shop.docker("node ls").splitlines()
     assert lines[0].split() == [
         *("ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER", "STATUS", "ENGINE", "VERSION")
@@ -95,7 +95,7 @@ def test_nodes(shop):
     assert "This node is not a swarm manager" in refused(shop, "--host w1 service ls")
 
 
-def test_a_wrong_stack_file_is_refused_at_its_place(shop, tmp_path):
+def test_a_wrong_stack_file_is_refused_at_its_location(shop, tmp_path):
     (tmp_path / "bad.yml").write_text("services: {web: {image: a, secrets: [nosuch]}}\n")
     with pytest.raises(ScenarioErrors, match='undefined secret "nosuch"'):
         shop.docker("stack deploy -c bad.yml shop")
@@ -278,7 +278,7 @@ def test_stack_config_prints_a_stack_with_or_without_its_variables():
     assert swarm.docker("stack config --skip-interpolation -c -", text).endswith("${TAG:-1}")
 
 
-def test_words_that_the_engine_does_not_know_restart_nothing():
+def test_values_unknown_to_the_engine_restart_nothing():
     swarm = Cluster(1, 0)
     plain = "ports: [{target: 80}], volumes: [{type: tmpfs, target: /a}]"
     odd = plain.replace("80", "80, protocol: x").replace("/a", "/a, consistency: cached")

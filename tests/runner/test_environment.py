@@ -35,7 +35,7 @@ def test_a_process_waits_in_seconds_and_sees_the_swarms_time(swarm):
     assert swarm.advance(0.25) == env.now == 9.25
 
 
-def test_a_delay_that_is_no_number_is_refused_and_time_goes_on(swarm):
+def test_a_delay_that_is_no_number_is_refused_and_time_continues(swarm):
     with pytest.raises(ValueError, match="found nan"):
         swarm.env.timeout(float("nan"))
     wait = swarm.env.timeout(1)
@@ -99,13 +99,15 @@ def test_a_blocking_call_in_a_process_raises_and_does_nothing(swarm, call):
         call(swarm)
 
     swarm.env.process(block(swarm.env))
-    with pytest.raises(FailedPrecondition, match=r"blocks, so a process can't call it: .*yield"):
+    with pytest.raises(
+        FailedPrecondition, match=r"blocking call and can't be used in a process: .*yield"
+    ):
         swarm.advance(10)
     assert swarm.advance(5) == 6
     assert not swarm.trace.records("call")
 
 
-def test_the_exception_of_a_process_is_raised_itself_and_time_can_go_on(swarm):
+def test_the_exception_of_a_process_is_raised_itself_and_time_can_continue(swarm):
     class Odd(Exception):
         def __init__(self, first, second):
             super().__init__(f"{first} {second}")
@@ -151,5 +153,5 @@ def test_conditions_interrupts_and_resources_work(swarm):
 
 
 def test_a_recorded_swarm_refuses_processes():
-    with pytest.raises(Unsupported, match="can't run processes"):
+    with pytest.raises(Unsupported, match="can't run SimPy processes"):
         RecordedCluster(1, 0).env.timeout(1)

@@ -1,4 +1,4 @@
-"""`docker events` on whole swarms: what is told, chosen and refused."""
+"""`docker events` on full swarms: emitted events, filters, and invalid arguments."""
 
 from __future__ import annotations
 
@@ -68,22 +68,22 @@ def events(swarm: Cluster, flags: str = "", host: str = "m1", since: str = FORME
 
 
 @pytest.mark.parametrize("host", ["m1", "m3"])
-def test_what_happens_to_objects_is_told_as_on_a_real_swarm(swarm, host):
+def test_object_changes_emit_the_events_of_a_real_swarm(swarm, host):
     assert events(swarm, host=host) == RECORDED
 
 
-def test_a_worker_has_heard_nothing(swarm):
+def test_a_worker_has_no_swarm_events(swarm):
     assert events(swarm, host="w1") == ""
 
 
-def test_only_events_between_two_moments_are_told(swarm):
+def test_only_events_between_since_and_until_are_returned(swarm):
     """The last four objects were removed two seconds apart, and then two seconds went by."""
     for since, until, told in (("7s", "0s", 3), ("7s", "3s", 2), (FORMED, "5s", 14)):
         said = swarm.docker(f"--host m1 events --since {since} --until {until}")
         assert len(said.splitlines()) == told
 
 
-def test_a_restarted_manager_has_forgotten():
+def test_a_restarted_manager_loses_its_event_history():
     swarm = Cluster(3, 1)
     swarm.advance("2s")
     swarm.docker("network create -d overlay evn")
@@ -137,7 +137,7 @@ def test_events_come_in_other_forms(swarm):
         ),
     ],
 )
-def test_refusals_of_moments_are_dockers(swarm, line, words):
+def test_invalid_timestamps_get_dockers_errors(swarm, line, words):
     with pytest.raises(CommandFailed) as raised:
         swarm.docker(f"events --until 0s {line}")
     assert raised.value.message == words
@@ -160,7 +160,7 @@ def test_refusals_of_moments_are_dockers(swarm, line, words):
         ),
     ],
 )
-def test_wrong_words_are_refused_as_docker_does(swarm, line, words):
+def test_invalid_arguments_are_refused_as_docker_does(swarm, line, words):
     with pytest.raises(UsageError) as raised:
         swarm.docker(f"events {line}")
     assert raised.value.message == words
@@ -169,7 +169,7 @@ def test_wrong_words_are_refused_as_docker_does(swarm, line, words):
 def test_events_are_followed_as_time_passes():
     swarm = Cluster(1, 1)
     swarm.advance("5s")
-    with pytest.raises(Unsupported, match="never ends by itself without --until"):
+    with pytest.raises(Unsupported, match="never terminates without --until"):
         swarm.docker("events")
     following, short = swarm.follow("events"), swarm.follow("system events --until -3s")
     assert not following.lines

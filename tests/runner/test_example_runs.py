@@ -23,7 +23,9 @@ def test_an_example_file_passes(path):
 def test_the_examples_of_the_page_on_networks_end_as_it_says():
     requests, topology = map(simswarm.run, PAGE)
     assert (requests.verdict, topology.verdict) == ("fail", "pass")
-    assert "db is down" in {one.get("cause") for one in requests.trace.records("traffic.state")}
+    assert "db is down" in {
+        record.get("cause") for record in requests.trace.records("traffic.state")
+    }
 
 
 @pytest.mark.parametrize(

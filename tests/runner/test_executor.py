@@ -20,7 +20,7 @@ import simswarm
 from simswarm.analysis.sweep.sweep import Sweep, plan
 from simswarm.cli.app import run
 from simswarm.runner import dask_jobs, executor
-from simswarm.runner.executor import Workers, identity, open_workers, result_of
+from simswarm.runner.executor import Workers, describe_version, get_job_result, open_workers
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -101,7 +101,7 @@ def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     with open_workers("dask", cluster.address, None) as workers:
         assert workers.count == 2
         far.run(workers, workers.count, remote=workers.remote)
-    assert far.table() == local.table()
+    assert far.build_table() == local.build_table()
     kept = [sorted(path.name for path in (sweep.folder / "failures").glob("*"))
             for sweep in (local, far)]  # fmt: skip
     assert kept[0] == kept[1]
@@ -126,9 +126,9 @@ def test_the_command_line_sweeps_on_a_cluster(cluster, tmp_path, capsys, monkeyp
 def test_the_command_line_hunts_on_a_cluster(cluster, tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
     words = ["hunt", "--executor", "dask", "--scheduler", cluster.address]
-    assert run([*words, "--profile", "calm", "--seeds", "40", "--format", "json", "-q"]) == 0
+    assert run([*words, "--profile", "no-faults", "--seeds", "40", "--format", "json", "-q"]) == 0
     held = json.loads(capsys.readouterr().out)
-    assert (held["verdict"], held["runs"]) == ("held", 40)
+    assert (held["verdict"], held["runs"]) == ("passed", 40)
     assert run([*words, "--mutant", "R07", "--format", "json", "-q"]) == 1
     found = json.loads(capsys.readouterr().out)
     assert run(["run", found["file"], "--format", "json", "-q"]) == 1
@@ -145,7 +145,7 @@ def test_finished_runs_are_kept_when_a_dask_scheduler_dies(tmp_path, caplog, mon
         monkeypatch.setattr(logging.getLogger("distributed"), "propagate", True)
         sweep = small_sweep(tmp_path / "far")
         with (
-            pytest.raises(FailedPrecondition, match=r"lost the connection .* command continues"),
+            pytest.raises(FailedPrecondition, match=r"lost the connection .* command to resume"),
             open_workers("dask", cluster.address, None) as workers,
         ):
             sweep.run(workers, 1, lambda _: cluster.processes[0].kill(), remote=True)
@@ -167,7 +167,7 @@ def test_jobs_fail_after_a_warning_when_the_last_dask_worker_dies(tmp_path, monk
             job = workers.submit(time.sleep, 60)
             cluster.processes[1].kill()
             with pytest.raises(FailedPrecondition, match=r"no workers left: .* `dask worker`$"):
-                result_of(job)
+                get_job_result(job)
         (message,) = messages
         assert "waiting 0.1 s for a new worker" in message
     finally:
@@ -193,10 +193,10 @@ def test_a_worker_of_another_version_refuses_a_job(monkeypatch):
         workers = Workers(pool, 1)
         future = workers.submit(where)
         assert future.result() == os.getpid()
-        mine = identity()
-        monkeypatch.setattr(executor, "identity", lambda: mine)
-        order = executor._run_in_worker, "simswarm 9.9.9, engine 1", where, (), {}
-        with pytest.raises(FailedPrecondition, match=r"here is simswarm 9\.9\.9"):
+        mine = describe_version()
+        monkeypatch.setattr(executor, "describe_version", lambda: mine)
+        order = executor._run_in_worker, "simswarm 9.9.9, model version 1", where, (), {}
+        with pytest.raises(FailedPrecondition, match=r"expected simswarm 9\.9\.9"):
             pool.submit(*order).result()
 
 

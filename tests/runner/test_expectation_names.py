@@ -1,16 +1,16 @@
-"""Expectations without names are told apart wherever runs are compared."""
+"""Unnamed expectations get distinct names wherever runs are compared."""
 
 from __future__ import annotations
 
 import pytest
 
 from simswarm.analysis.sweep.job import Cell, measure
-from simswarm.analysis.sweep.sensitivity import judge_run
+from simswarm.analysis.sweep.sensitivity import evaluate_cell
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.hunt.swarm.simplifications import scenario_shrinker
+from simswarm.hunt.swarm.simplifications import build_scenario_shrinker
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.model.expect import expectation_names
+from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.swarm.base.errors import ScenarioError
 
 FILE = """
@@ -30,11 +30,13 @@ BOTH = ("converged after more", "converged after most")
 
 
 def names(*expectations: str) -> tuple[str, ...]:
-    listed = "".join(f"  - {one}\n" for one in expectations)
-    return expectation_names(load_scenario(FILE.partition("  - {converged")[0] + listed).expect)
+    listed = "".join(f"  - {expectation}\n" for expectation in expectations)
+    return derive_expectation_names(
+        load_scenario(FILE.partition("  - {converged")[0] + listed).expect
+    )
 
 
-def test_only_what_would_be_named_alike_says_when_it_is_expected():
+def test_only_ambiguous_default_names_get_a_time_qualifier():
     assert names("converged: {after: more}", "leader_elected: 5s") == (
         "converged",
         "leader elected",
@@ -50,7 +52,7 @@ def test_only_what_would_be_named_alike_says_when_it_is_expected():
     )
 
 
-def test_what_is_still_named_alike_gets_numbers_that_nobody_chose():
+def test_remaining_duplicate_names_get_unused_numbers():
     given = "{converged: {within: 5s}}", "{converged: {within: 9s}}"
     assert names(*given) == ("converged", "converged (2)")
     assert names(*given, "{name: converged, leader_elected: 5s}") == (
@@ -63,14 +65,14 @@ def test_what_is_still_named_alike_gets_numbers_that_nobody_chose():
 def test_a_name_can_be_chosen_once_only():
     named = "  - {name: it holds, converged: {within: 5s}}\n"
     text = FILE.partition("  - {converged")[0] + named * 2
-    with pytest.raises(ScenarioError, match=r"E122.*'it holds' is taken"):
+    with pytest.raises(ScenarioError, match=r"E122.*'it holds' is already in use"):
         load_scenario(text)
 
 
 def test_sensitivity_and_sweeps_keep_both_of_a_kind():
     scenario = load_scenario(FILE, runnable=True)
     assert plan(scenario).measures == BOTH
-    found = judge_run(FILE, Cell(()), 1)
+    found = evaluate_cell(FILE, Cell(()), 1)
     assert found is not None
     assert [(name, reading.holds) for name, reading in found.items()] == [
         (BOTH[0], True),
@@ -103,5 +105,5 @@ def test_an_expectation_named_like_a_column_of_the_table_is_refused():
 
 def test_the_name_of_a_failure_survives_when_others_are_left_out():
     scenario = load_scenario(FILE, runnable=True)
-    shrinker = scenario_shrinker(scenario, run_scenario(scenario), budget=1)
-    assert expectation_names(shrinker.shrink().expect) == BOTH[1:]
+    shrinker = build_scenario_shrinker(scenario, run_scenario(scenario), budget=1)
+    assert derive_expectation_names(shrinker.shrink().expect) == BOTH[1:]

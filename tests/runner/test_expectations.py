@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult
-from simswarm.runner.expectations.checks import build_checkers, measure
+from simswarm.runner.expectations.checks import build_checkers, measure_count
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.targets import Resolver
-from simswarm.runner.state.variables import snapshot
+from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.expect import Expectation, Spread
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 from simswarm.swarm.model.objects import (
     Node,
     NodeDescription,
@@ -88,7 +88,9 @@ class Stage:
         self.commit(Created(task) if old is None else Updated(task, old))
 
     def record(self, node: str, kind: str, **fields) -> None:
-        self.view.truth.on_record(record_of(self.view.now, node, kind, tuple(fields.items())))
+        self.view.truth.on_record(
+            create_trace_record(self.view.now, node, kind, tuple(fields.items()))
+        )
 
     def start(self, number: int, node: str = "w1") -> None:
         self.record(node, "engine.container", task=f"t{number}", service="web", action="start")
@@ -110,7 +112,7 @@ class Stage:
         """Let time pass, asking at every instant the judge wished for."""
         end = int(seconds * SECOND)
         while True:
-            wish = self.monitor.next_wakeup(self.view.now)
+            wish = self.monitor.get_next_wakeup(self.view.now)
             if wish is None or wish > end:
                 break
             self.view.now = wish
@@ -140,7 +142,7 @@ def test_converged_is_dated_at_the_first_instant_of_the_stable_span(stage):
     stage.up(2)
     stage.look()
     assert checker.verdict is None
-    assert stage.monitor.next_wakeup(stage.view.now) == 23 * SECOND
+    assert stage.monitor.get_next_wakeup(stage.view.now) == 23 * SECOND
     stage.wait(24)
     assert checker.verdict == "pass"
     outcome = checker.outcome()
@@ -184,10 +186,10 @@ def test_a_span_that_begins_in_time_passes_though_it_is_confirmed_later(stage):
     stage.look()
     stage.wait(24)
     assert checker.outcome().verdict == "pass"
-    assert checker.required_until() is None
+    assert checker.get_required_end_time() is None
 
 
-def test_one_that_comes_too_late_fails_and_still_says_how_late(stage):
+def test_late_convergence_fails_and_reports_the_delay(stage):
     checker = stage.expect(converged={"within": "20s"})
     stage.deploy(1)
     stage.look()
@@ -221,7 +223,7 @@ def test_a_swarm_without_a_leader_is_not_converged(stage):
     assert stage.end(30).message == "not converged (there is no leader) within 20 s"
 
 
-def test_whoever_is_in_touch_with_the_leader_must_be_ready(stage):
+def test_every_node_connected_to_the_leader_must_be_ready(stage):
     stage.expect(converged={"within": "20s"})
     said, down = NodeDescription("w2"), NodeStatus(NodeState.DOWN)
     before = stage.view.committed.nodes["n2"].node
@@ -230,7 +232,7 @@ def test_whoever_is_in_touch_with_the_leader_must_be_ready(stage):
     stage.up(1)
     stage.look()
     outcome = stage.end(30)
-    lacking = "a node in touch with the leader is not ready yet"
+    lacking = "a node that can reach the leader is not ready yet"
     assert outcome.message.startswith(f"not converged ({lacking})")
 
 
@@ -269,17 +271,17 @@ def test_a_new_leader_is_the_first_win_after_the_event(stage):
     assert outcome.margin == pytest.approx(10.8)
 
 
-def test_no_election_is_needed_where_a_leader_goes_on(stage):
+def test_no_election_is_needed_where_a_leader_continues(stage):
     leads(stage, "m1", 2)
     checker = stage.expect(leader_elected={"after": "crash", "within": "25s"})
     stage.at(20)
     stage.view.event_times.fire("crash", stage.view.now)
     stage.look()
     assert checker.verdict is None
-    assert stage.end(60).message == "no election was needed, m1 leads"
+    assert stage.end(60).message == "no election was needed; m1 is the leader"
 
 
-def test_a_leader_that_has_lost_its_quorum_is_none(stage):
+def test_a_leader_without_a_quorum_does_not_count_as_a_leader(stage):
     leads(stage, "m1", 2)
     stage.expect(leader_elected={"after": "crash", "within": "25s"})
     stage.at(20)
@@ -289,7 +291,7 @@ def test_a_leader_that_has_lost_its_quorum_is_none(stage):
     assert stage.end(60).verdict == "fail"
 
 
-def test_running_over_a_window_says_how_low_when_and_for_how_long(stage):
+def test_running_over_a_window_reports_the_minimum_its_time_and_duration(stage):
     stage.expect(running={"service": "web", "at_least": 2, "during": "drain..end"})
     stage.deploy(3)
     for number in (1, 2, 3):
@@ -310,7 +312,7 @@ def test_running_over_a_window_says_how_low_when_and_for_how_long(stage):
     assert (outcome.measured, outcome.margin, outcome.at) == (1, -1.0, 30_400_000_000)
 
 
-def test_what_happens_outside_the_window_does_not_matter(stage):
+def test_changes_outside_the_window_are_ignored(stage):
     checker = stage.expect(running={"service": "web", "at_least": 1, "during": "noise"})
     stage.deploy(1)
     stage.look()
@@ -347,7 +349,7 @@ def test_an_image_without_a_tag_means_the_latest_one(stage):
     assert stage.end(1).verdict == "pass"
 
 
-def test_a_number_to_be_reached_in_time(stage):
+def test_a_task_count_must_be_reached_in_time(stage):
     timing = {"after": "crash", "within": "10s"}
     checker = stage.expect(running={"service": "web", "exactly": 2, **timing})
     stage.deploy(2)
@@ -360,15 +362,15 @@ def test_a_number_to_be_reached_in_time(stage):
     assert checker.outcome().message == "2 after 4.0 s (within 10 s, margin 6.0 s)"
 
 
-def test_spread_counts_places_without_tasks(stage):
+def test_spread_counts_domains_without_tasks(stage):
     by_zone, by_node = (Spread(service="web", by=key) for key in ("zone", "node"))
     stage.deploy(3)
     for number in (1, 2, 3):
         stage.up(number, 1)
-    assert measure(by_zone, stage.view, None) == 3
-    assert measure(by_node, stage.view, None) == 3
+    assert measure_count(by_zone, stage.view, None) == 3
+    assert measure_count(by_node, stage.view, None) == 3
     stage.task(3, TaskState.RUNNING, "n2")
-    assert measure(by_zone, stage.view, None) == 1
+    assert measure_count(by_zone, stage.view, None) == 1
 
 
 def test_an_update_that_was_over_before_does_not_count(stage):
@@ -484,7 +486,7 @@ def test_every_variable_of_the_format_has_a_value_of_its_type(stage):
     stage.deploy(1)
     stage.up(1)
     stage.record("w1", "call", target="w1", method="service ls", result="ok", error="")
-    tree = snapshot(stage.view)
+    tree = build_variables(stage.view)
     for name, variable in variables.SERVICE.items():
         assert type(tree["services"]["web"][name]) is type(variable.example), name
     for name, variable in variables.NODE.items():
@@ -516,11 +518,11 @@ def test_spread_goes_by_the_managers_or_by_the_engines(stage, seen_by, differenc
     stage.up(1, 1)
     stage.up(2, 2)
     stage.die(2, "w2")
-    assert measure(Spread(service="web", seen_by=seen_by), stage.view, None) == difference
+    assert measure_count(Spread(service="web", seen_by=seen_by), stage.view, None) == difference
 
 
 @pytest.mark.parametrize(("settled", "verdict"), [(False, "undecided"), (True, "fail")])
-def test_what_fails_because_of_a_live_runs_machine_is_undecided(stage, settled, verdict):
+def test_a_failure_caused_by_the_machine_of_a_live_run_is_undecided(stage, settled, verdict):
     stage.expect(converged={"within": "10s"})
     stage.deploy(1)
     stage.view.host_fault = stage.view.past_host_fault = "w1 died"
@@ -566,7 +568,7 @@ def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectatio
 
 
 @pytest.mark.parametrize(("ends", "verdict"), [(False, "undecided"), (True, "fail")])
-def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdict):
+def test_a_window_is_complete_once_its_slowest_request_has_ended(stage, ends, verdict):
     stage.view.flows = {"users": Flow.model_validate({"to": "web", "rate": "1/s"})}
     stage.expect(availability={"service": "web", "latency": {"p99": "1s"}, "during": "0s..10s"})
     log = stage.view.requests.log("users", "web")
@@ -576,9 +578,9 @@ def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdi
     log.begin(9 * SECOND)
     log.begin(11 * SECOND)
     stage.wait(12)
-    assert stage.monitor.awaits_requests(stage.view.now)
+    assert stage.monitor.is_awaiting_requests(stage.view.now)
     if ends:
         log.add(9 * SECOND, 3 * SECOND)
-    assert stage.monitor.awaits_requests(stage.view.now) is not ends
+    assert stage.monitor.is_awaiting_requests(stage.view.now) is not ends
     found = stage.end(13)
     assert (found.verdict, found.partial) == (verdict, not ends)

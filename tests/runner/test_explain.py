@@ -1,5 +1,4 @@
-"""`explain` decides once more what the scheduler decided, and finds the same; `plan` plays a change
-of a stack."""
+"""`explain` reproduces the scheduler's decisions, and `plan` simulates a change of a stack."""
 
 import json
 from pathlib import Path
@@ -36,7 +35,7 @@ def test_every_placement_explained_is_the_one_that_was_made(name: str) -> None:
         found = explain_task(scenario, str(record.get("task")), record.t + 1)
         assert found.decision is not None
         assert found.node == record.get("assigned")
-        chosen = [one.node for one in found.decision.candidates if one.chosen]
+        chosen = [candidate.node for candidate in found.decision.candidates if candidate.chosen]
         assert chosen == [record.get("assigned")]
 
 
@@ -49,14 +48,14 @@ def test_waiting_task_is_explained_filter_by_filter(
     assert run(["--format", "json", "explain", str(bundle), "task", "maxone.7", "--at", "20s"]) == 0
     found = json.loads(capsys.readouterr().out)
     assert found["state"] == "pending"
-    answers = {one["node"]: one["filters"] for one in found["decided"]["nodes"]}
+    answers = {node["node"]: node["filters"] for node in found["decided"]["nodes"]}
     assert answers["w3"]["ready"] is False  # drained
     assert answers["m1"] == {"ready": True, "max replicas": False}
     assert found["error"] == found["decided"]["reason"]
     assert run(["explain", str(bundle), "task", "maxone.99"]) == 2
 
 
-def test_plan_says_what_restarts_and_how_few_are_left(tmp_path: Path) -> None:
+def test_plan_reports_restarts_and_the_minimum_of_running_tasks(tmp_path: Path) -> None:
     old, new = tmp_path / "old.yml", tmp_path / "new.yml"
     old.write_text(STACK)
     changed = STACK.replace("shop/web:1", "shop/web:2").replace("  old:", "  new:")
@@ -87,7 +86,7 @@ def test_plan_of_a_change_that_never_settles_says_why(
     )
     assert run(["plan", str(old), str(new)]) == 1
     printed = capsys.readouterr().out
-    assert "it does not settle" in printed
+    assert "the stack does not converge" in printed
     assert "insufficient resources" in printed
 
 
@@ -116,7 +115,7 @@ def test_plan_on_a_scenario_uses_what_exists_there(
     assert run(["plan", str(stack), str(stack), *options]) == 0
     said = capsys.readouterr().out
     assert "1 task started, 1 stopped" in said
-    assert "taken to be there" not in said
+    assert "assumed to exist" not in said
 
 
 def restarts(folder: Path, old: str, new: str) -> int:
@@ -208,7 +207,7 @@ def test_plan_of_a_deploy_that_fails_says_so(
         ),
     ],
 )
-def test_plan_takes_new_external_things_to_be_there(
+def test_plan_assumes_that_new_external_objects_exist(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], old: str, new: str, assumed: str
 ) -> None:
     services = 'services: {web: {image: "a:1", secrets: [a]}}\n'
@@ -216,5 +215,5 @@ def test_plan_takes_new_external_things_to_be_there(
         (tmp_path / name).write_text(text)
     assert run(["plan", str(tmp_path / "old"), str(tmp_path / "new")]) == 0
     said = capsys.readouterr().out
-    assert ("taken to be there: " in said) == bool(assumed)
+    assert ("assumed to exist: " in said) == bool(assumed)
     assert assumed in said

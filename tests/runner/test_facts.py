@@ -1,4 +1,4 @@
-"""Counters of the committed state, against counting afresh."""
+"""Incremental counters of the committed state agree with a full recount."""
 
 from __future__ import annotations
 
@@ -80,8 +80,8 @@ def counters(facts: CommittedState) -> dict[str, object]:
         "per_node": dict(sorted(web.per_node.items())),
         "wanted": web.wanted,
         "pending": web.pending,
-        "good": web.good,
-        "bad": web.bad,
+        "good": web.up_to_date,
+        "bad": web.unsettled,
         "nodes": nodes,
         "not_ready": sorted(facts.not_ready),
     }
@@ -95,19 +95,19 @@ def test_a_service_with_its_tasks_running_is_settled():
     assert web.settled
 
 
-def test_a_task_of_an_old_spec_is_not_what_is_wanted():
+def test_a_task_of_an_old_spec_is_outdated():
     facts = facts_of(Created(a_node(1)), Created(a_service(1)), Created(a_task(1)))
     web = facts.services_by_name["web"]
     assert web.settled
     new = a_service(1, IMAGES[1], version=2)
     facts.commit([Updated(new, a_service(1))], 90)
-    assert (web.good, web.bad, web.running) == (0, 1, 1)
+    assert (web.up_to_date, web.unsettled, web.running) == (0, 1, 1)
 
 
 def test_scaling_leaves_tasks_of_an_older_version_current():
     facts = facts_of(Created(a_node(1)), Created(a_service(1)), Created(a_task(1)))
     facts.commit([Updated(a_service(2, version=5), a_service(1))], 90)
-    assert facts.services_by_name["web"].good == 1
+    assert facts.services_by_name["web"].up_to_date == 1
 
 
 def test_tasks_on_a_node_that_is_down_neither_run_nor_are_in_excess():
@@ -119,11 +119,11 @@ def test_tasks_on_a_node_that_is_down_neither_run_nor_are_in_excess():
         Created(a_task(2, node="n2")),
     )
     web = facts.services_by_name["web"]
-    assert (web.running, web.bad, web.settled) == (2, 1, False)
+    assert (web.running, web.unsettled, web.settled) == (2, 1, False)
     facts.commit([Updated(a_node(1, NodeState.DOWN), a_node(1))], 90)
-    assert (web.running, web.bad, web.settled) == (1, 0, True)
+    assert (web.running, web.unsettled, web.settled) == (1, 0, True)
     facts.commit([Updated(a_node(1), a_node(1, NodeState.DOWN))], 100)
-    assert (web.running, web.bad) == (2, 1)
+    assert (web.running, web.unsettled) == (2, 1)
 
 
 def test_a_service_that_is_being_updated_is_not_settled():
@@ -154,13 +154,13 @@ def test_zones_without_tasks_count_too():
         Created(a_service()),
         Created(a_task(1)),
     )
-    assert facts.running_by_zone(facts.services_by_name["web"]) == {"a": 1, "b": 0}
+    assert facts.count_running_by_zone(facts.services_by_name["web"]) == {"a": 1, "b": 0}
 
 
 def test_the_newer_of_two_nodes_of_one_name_is_the_node():
     old, new = a_node(1, NodeState.DOWN), replace(a_node(1), id="n9")
     facts = facts_of(Created(old), Created(new))
-    found = facts.node_named("w1")
+    found = facts.find_node("w1")
     assert found is not None
     assert found.node.id == "n9"
 
@@ -182,7 +182,7 @@ STEPS = st.one_of(
 
 @settings(max_examples=150, deadline=None)
 @given(st.lists(STEPS, max_size=25))
-def test_counting_on_gives_what_counting_afresh_gives(steps):
+def test_incremental_counts_equal_a_full_recount(steps):
     """Random histories of tasks, nodes and specs; the end state is then counted from nothing."""
     state: dict[str, object] = {"n1": a_node(1), "n2": a_node(2), "s1": a_service()}
     facts = facts_of(*[Created(item) for item in state.values()])

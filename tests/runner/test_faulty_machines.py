@@ -1,4 +1,4 @@
-"""Faults of disks, clocks, speeds and links in scenarios: what they do, and that they end."""
+"""Disk, clock, speed and link faults in scenarios take effect, and end."""
 
 from __future__ import annotations
 
@@ -20,7 +20,9 @@ HEAD = "simswarm: 1\nname: x\ncluster: {managers: 3, workers: 1}\nuntil: 60s\n"
 
 def story_of(*events: str, seed: int = 1) -> list[str]:
     """Run a scenario with these events; return the lines of its story about nodes and disks."""
-    run = simswarm.run(HEAD + "events:\n" + "".join(f"- {{{one}}}\n" for one in events), seed=seed)
+    run = simswarm.run(
+        HEAD + "events:\n" + "".join(f"- {{{event}}}\n" for event in events), seed=seed
+    )
     assert all(not invariant["violations"] for invariant in run.result["invariants"])
     return [
         line.split("s  ", 1)[1].split("  (")[0].strip() for line in run.story() if "s  " in line
@@ -50,8 +52,8 @@ def test_a_node_whose_disk_refuses_writes_stops_and_boots_when_that_is_over(bad,
     stopped = next(line for line in told if line.startswith("m2 stops"))
     assert stopped.startswith("m2 stops: ")
     assert stopped.endswith(reason)
-    assert "disk of m2 is sound" in told
-    assert told.index(BACK) > told.index("disk of m2 is sound")
+    assert "disk of m2 is healthy" in told
+    assert told.index(BACK) > told.index("disk of m2 is healthy")
 
 
 def test_a_node_boots_only_when_no_fault_of_its_disk_is_left():
@@ -61,7 +63,7 @@ def test_a_node_boots_only_when_no_fault_of_its_disk_is_left():
         "at: 6s, label: {w1: {a: b}}",
     )
     assert told.count(BACK) == 1
-    assert told.index(BACK) > told.index("disk of m2 is sound")
+    assert told.index(BACK) > told.index("disk of m2 is healthy")
 
 
 def test_a_slow_disk_makes_commits_slow():
@@ -77,11 +79,11 @@ def test_damage_is_found_at_the_next_boot_and_stays():
     )
     told = "\n".join(run.story())
     assert "disk of m2 is damaged: wal/" in told
-    assert "m2 stays away: wal/" in told
-    assert "m2 is still refusing its damaged disk at the end" in run.result["warnings"]
+    assert "m2 can't rejoin: wal/" in told
+    assert "m2 is still down because of its damaged disk at the end" in run.result["warnings"]
 
 
-def test_a_worker_that_lost_its_disk_comes_back_as_somebody_new():
+def test_a_worker_that_lost_its_disk_rejoins_as_a_new_node():
     run = simswarm.run(
         HEAD.replace("until: 60s", "until: 90s")
         + 'stack: {services: {web: {image: "web:1"}}}\n'
@@ -90,14 +92,16 @@ def test_a_worker_that_lost_its_disk_comes_back_as_somebody_new():
     )
     assert run.verdict == "pass"
     states = [
-        one.get("to") for one in run.trace.records("node.state") if one.get("subject") == "w1"
+        record.get("to")
+        for record in run.trace.records("node.state")
+        if record.get("subject") == "w1"
     ]
     assert states[-1] == "down"  # what it was
     assert states[-2] == "ready"  # what it is
 
 
 @pytest.mark.parametrize("change", ["swarm join-token --rotate worker", "swarm ca --rotate"])
-def test_it_joins_with_the_token_that_is_good_by_then(change):
+def test_a_node_rejoins_with_the_currently_valid_token(change):
     run = simswarm.run(
         HEAD.replace("until: 60s", "until: 90s")
         + 'stack: {services: {web: {image: "web:1"}}}\n'
@@ -108,9 +112,9 @@ def test_it_joins_with_the_token_that_is_good_by_then(change):
     assert run.verdict == "pass"
 
 
-def test_who_keeps_no_log_has_none_to_damage():
+def test_a_node_without_a_raft_log_has_none_to_damage():
     run = simswarm.run(HEAD + "events: [{at: 5s, disk: {target: w1, corrupt: 1%}}]\n")
-    assert any("w1 keeps no log" in warning for warning in run.result["warnings"])
+    assert any("w1 has no Raft log" in warning for warning in run.result["warnings"])
 
 
 # ── clocks and speeds ────────────────────────────────────────────────────────────────────────
@@ -124,7 +128,7 @@ def test_clocks_go_wrong_and_are_set_right():
     assert told[1:] == [
         "clock of m1 is set forward by 60m00s",
         "clock of m2 is set back by 30.0 s and runs 0.1% too fast",
-        "clock of m2 is set forward by 30.0 s and runs right",
+        "clock of m2 is set forward by 30.0 s and runs at normal speed",
         "clock of m1 is set back by 60m00s",
     ]
 
@@ -140,11 +144,13 @@ def test_an_open_session_loses_no_assignment_while_the_clock_is_before_the_certi
         until: 20s
     """)
     assert not list(run.trace.records("net.refused"))
-    stops = [one for one in run.trace.records("engine.container") if one.get("action") == "stop"]
-    assert {one.node for one in stops} == {"m1", "w1"}
+    stops = [
+        record for record in run.trace.records("engine.container") if record.get("action") == "stop"
+    ]
+    assert {stop.node for stop in stops} == {"m1", "w1"}
 
 
-def test_a_leader_whose_clock_runs_fast_is_not_replaced_but_a_fast_follower_stands():
+def test_a_leader_whose_clock_runs_fast_is_not_replaced_but_a_fast_follower_campaigns():
     text = HEAD + "events: [{at: 1s, clock: {target: NODE, drift: 900000ppm}}]\n"
     convergence = simswarm.run(text.replace("NODE", "m1"))
     assert convergence.result["raft"]["leader"] == "m1"
@@ -192,10 +198,10 @@ class Workshop:
         self.late: dict[str, Any] = {}
         self.steps: dict[str, int] = {}
 
-    def fault_disk(self, name, fault):
+    def set_disk_fault(self, name, fault):
         self.disks[name] = fault
 
-    def fault_clock(self, name, *, skew=0, drift=None, jump=0):
+    def inject_clock_fault(self, name, *, skew=0, drift=None, jump=0):
         self.walls[name] = self.walls.get(name, 0) + skew + jump
         if drift is not None:
             self.drifts[name] = drift
@@ -244,4 +250,4 @@ def test_when_all_faults_are_over_machines_are_as_they_were_set_up(faults, order
         assert world.drifts[name] == (70_000 if name == "m2" else 0)
     for name in world.steps:
         assert world.steps[name] == (2 * MILLISECOND if name == "m2" else 0)
-    assert machines.active_faults() == []
+    assert machines.describe_active_faults() == []

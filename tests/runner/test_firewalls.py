@@ -30,13 +30,13 @@ def run(only: str) -> Run:
 
 
 def failures(done: Run) -> int:
-    return sum(one.kind == "request.failed" and one.t > 20e9 for one in done.records)
+    return sum(record.kind == "request.failed" and record.t > 20e9 for record in done.records)
 
 
 def is_down(done: Run, node: str) -> bool:
     return any(
-        one.kind == "node.state" and one.get("subject") == node and one.get("to") == "down"
-        for one in done.records
+        record.kind == "node.state" and record.get("subject") == node and record.get("to") == "down"
+        for record in done.records
     )
 
 

@@ -21,9 +21,12 @@ def machines() -> simswarm.Cluster:
 
 def test_every_node_but_the_first_was_let_in_by_token():
     swarm = simswarm.Cluster(managers=3, workers=2, seed=4)
-    seats = [(one.get("subject"), one.get("raft_id")) for one in swarm.trace.records("raft.member")]
+    seats = [
+        (record.get("subject"), record.get("raft_id"))
+        for record in swarm.trace.records("raft.member")
+    ]
     assert seats == [("m1", 1), ("m2", 2), ("m3", 3)]
-    assert all(one.t < 0 for one in swarm.trace.records("raft.member"))
+    assert all(record.t < 0 for record in swarm.trace.records("raft.member"))
     nodes = swarm._view.committed.nodes.values()
     asked = {facts.node.name: facts.node.certificate for facts in nodes}
     assert all(certificate.state is Issuance.ISSUED for certificate in asked.values())
@@ -57,7 +60,7 @@ To add a manager to this swarm, run 'docker swarm join-token manager' and follow
     assert b"SWMTKN:" in kept
 
 
-def test_who_is_in_a_swarm_founds_no_other(machines):
+def test_a_swarm_member_cannot_initialize_another_swarm(machines):
     for host in ("m1", "w1"):
         with pytest.raises(CommandFailed, match="This node is already part of a swarm"):
             machines.docker(f"--host {host} swarm init")
@@ -99,7 +102,7 @@ expect:
         )
     )
     assert run.verdict == "pass", run.result["expectations"]
-    assert not [one for one in run.result["invariants"] if one["violations"]]
+    assert not [invariant for invariant in run.result["invariants"] if invariant["violations"]]
 
 
 EXTERNAL = """
@@ -118,7 +121,7 @@ stack:
 """
 
 
-def test_what_exists_from_the_beginning_is_there_for_the_first_deploy():
+def test_preexisting_objects_are_available_to_the_first_deploy():
     run = simswarm.run(EXTERNAL % "[data]")
     assert run.result["services"]["web"]["running"] == 1
     assert [record.get("error") for record in run.trace.records("call")] == [None]
@@ -139,7 +142,7 @@ def test_a_service_that_starts_away_from_an_existing_volume_is_reported():
 @pytest.mark.parametrize(
     ("cluster", "message"),
     [
-        ("{formed: false, existing: {networks: [a]}}", "without a swarm there are no networks"),
+        ("{formed: false, existing: {networks: [a]}}", "configs require a formed swarm"),
         ("{existing: {volumes: {data: w9}}}", "the volume 'data' can't be on 'w9'"),
         ("{existing: {networks: [b d]}}", "the swarm refuses 'b d'"),
         ("{existing: {secrets: x/y}}", "the swarm refuses 'x/y'"),
@@ -148,6 +151,6 @@ def test_a_service_that_starts_away_from_an_existing_volume_is_reported():
         ("{existing: {network: [a]}}", "unknown key 'network'"),
     ],
 )
-def test_impossible_existing_things_are_refused(cluster, message):
+def test_invalid_preexisting_objects_are_refused(cluster, message):
     (problem,) = check(f"simswarm: 1\ncluster: {cluster}\n")
     assert message in problem.message

@@ -9,9 +9,9 @@ import pytest
 import simswarm
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.worlds.sim.machine.images import entry_name
+from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 DIGEST = "@sha256:" + "a" * 64
 SPELLINGS = ("nginx", "nginx:latest", "library/nginx", "docker.io/library/nginx:latest")
@@ -20,9 +20,9 @@ SPELLINGS = ("nginx", "nginx:latest", "library/nginx", "docker.io/library/nginx:
 def test_an_entry_is_found_by_any_spelling_and_by_no_other_image():
     for image, entry in product(SPELLINGS, SPELLINGS):
         others = ["nginx:1", "shop/nginx", "example.com/library/nginx"]
-        assert entry_name(image, [*others, entry]) == entry
-        assert entry_name(image + DIGEST, [*others, entry]) == entry
-        assert entry_name(image + DIGEST, [entry, entry + DIGEST]) == entry + DIGEST
+        assert find_matching_image_name(image, [*others, entry]) == entry
+        assert find_matching_image_name(image + DIGEST, [*others, entry]) == entry
+        assert find_matching_image_name(image + DIGEST, [entry, entry + DIGEST]) == entry + DIGEST
 
 
 @pytest.mark.parametrize(
@@ -61,10 +61,10 @@ def test_an_event_changes_an_image_and_keeps_the_rest_of_its_entry(verb):
             {"at_end": "services.web.failed > 0"},
         ],
     }
-    assert simswarm.run(as_file(scenario)).verdict == "pass"
+    assert simswarm.run(format_scenario_data(scenario)).verdict == "pass"
 
 
 def test_two_entries_cannot_describe_one_image_differently():
     images = {"nginx": {"listen": "1s"}, "library/nginx": {"listen": "9s"}}
     with pytest.raises(ScenarioError, match="are the same image"):
-        load_scenario(as_file({"simswarm": 1, "images": images}))
+        load_scenario(format_scenario_data({"simswarm": 1, "images": images}))

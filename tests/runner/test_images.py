@@ -49,7 +49,9 @@ def ends(done: simswarm.Run) -> list[tuple[str, int]]:
 )
 def test_a_container_is_healthy_once_it_listens_unless_healthy_is_written(image, listens, healthy):
     trace = simswarm.run(scenario(CHECK, image)).trace
-    (start,) = [one for one in trace.records("engine.container") if one.get("action") == "start"]
+    (start,) = [
+        record for record in trace.records("engine.container") if record.get("action") == "start"
+    ]
     for kind, expected in (("engine.listen", listens), ("engine.health", healthy)):
         assert [(record.t - start.t) / SECOND for record in trace.records(kind)] == expected
 
@@ -59,7 +61,10 @@ def test_an_image_event_changes_sigterm_for_later_containers():
     events = f'{{at: 5s, image: {{"web:1": {{sigterm: ignore}}}}}}, {{at: 6s, {force}}}'
     done = simswarm.run(scenario(events=f"{events}, {{at: 18s, {force}}}"))
     records = done.trace.records("engine.container")
-    assert [one.get("exit_code") for one in records if one.get("action") == "die"] == [0, 137]
+    assert [record.get("exit_code") for record in records if record.get("action") == "die"] == [
+        0,
+        137,
+    ]
 
 
 @pytest.mark.parametrize("service", ["", CHECK, "healthcheck: {disable: true}"])
@@ -70,7 +75,11 @@ def test_an_unhealthy_container_is_stopped_and_replaced(service):
   - {availability: {service: web, max_downtime: 500ms, during: 9s..11s}}
 """
     done = simswarm.run(scenario(service, "{stop: 3s}", UNHEALTHY, expect))
-    assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]
+    assert [expectation["verdict"] for expectation in done.result["expectations"]] == [
+        "pass",
+        "pass",
+        "fail",
+    ]
     assert ends(done) == [("complete", 0)]
     assert any("web.1 turns unhealthy on m1" in line for line in done.story())
 
@@ -104,7 +113,7 @@ def test_the_locked_scenario_repeats_an_unhealthy_container():
 
 @pytest.mark.parametrize(
     ("keys", "message"),
-    [("exit: 1, unhealthy: true", "either exits or"), ("unhealthy: false", "healthy again")],
+    [("exit: 1, unhealthy: true", "can't be combined"), ("unhealthy: false", "healthy again")],
 )
 def test_a_container_event_does_one_thing(keys, message):
     with pytest.raises(ScenarioError, match=message):

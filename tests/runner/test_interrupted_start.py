@@ -10,7 +10,7 @@ CREATE = (
 )
 
 
-def test_a_task_on_a_network_runs_without_being_healthy_and_others_go_on_waiting():
+def test_a_task_on_a_network_runs_without_being_healthy_and_others_continue_waiting():
     done = simswarm.run(f"""
 simswarm: 1
 cluster: {{managers: 1, workers: 1}}
@@ -27,7 +27,7 @@ expect:
 until: 91s
 """)
     assert done.verdict == "pass"
-    assert [one.get("service") for one in done.trace.records("task.unbound")] == ["attached"]
+    assert [record.get("service") for record in done.trace.records("task.unbound")] == ["attached"]
 
 
 def test_such_a_task_gets_no_requests_when_it_is_healthy_but_a_running_one_does():
@@ -47,9 +47,15 @@ expect:
   - {{availability: {{service: db, during: 80s..90s, failed_requests: 0}}}}
 until: 91s
 """)
-    assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]
+    assert [expectation["verdict"] for expectation in done.result["expectations"]] == [
+        "pass",
+        "pass",
+        "fail",
+    ]
     assert "w1" in [
-        one.node for one in done.trace.records("engine.health") if one.get("service") == "db"
+        record.node
+        for record in done.trace.records("engine.health")
+        if record.get("service") == "db"
     ]
 
 
@@ -66,6 +72,6 @@ events:
 until: 10s
 """)
     actions = done.trace.records("engine.container")
-    first, second = (one.get("task") for one in actions if one.get("action") == "start")
+    first, second = (action.get("task") for action in actions if action.get("action") == "start")
     assert first == second
     assert done.verdict == "pass"

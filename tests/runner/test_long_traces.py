@@ -13,7 +13,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.files import userfiles
 from simswarm.runner.results.bundle import Bundle
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 from simswarm.worlds.sim import trace_store
 
 SCENARIO = """\
@@ -32,7 +32,9 @@ def short():
 
 
 def padded(done, texts):
-    records = [record_of(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts]
+    records = [
+        create_trace_record(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts
+    ]
     return replace(done, records=[*done.records, *records])
 
 
@@ -73,7 +75,7 @@ def test_saving_does_not_hold_the_packed_trace(short, tmp_path):
 
 def test_a_large_bundle_may_hold_more_records_than_a_small_one(short, tmp_path, monkeypatch):
     bundle = Bundle(short.save(tmp_path / "run.swrun"))
-    monkeypatch.setattr(userfiles, "MOST_LINES", 10)
-    monkeypatch.setattr(userfiles, "MOST_UNPACKED", 3_000)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_LINES", 10)
+    monkeypatch.setattr(userfiles, "MAX_UNPACKED_BYTES", 3_000)
     monkeypatch.setattr(userfiles, "PACKED_STEP", 100)
     assert len(list(bundle.lines())) == len(short.records) > 10

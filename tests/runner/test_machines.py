@@ -68,7 +68,9 @@ def test_a_crash_ends_a_boot_and_a_restart_leaves_it_alone(event, back):
 def test_a_machine_that_boots_can_lose_its_disk():
     burns = "{at: 5s, crash: {target: w1, lose: disk}, for: 1s}"
     run = played(f"events: [{{at: 1s, crash: w1, for: 2s}}, {burns}]")
-    joined = [one for one in run.trace if one.kind == "node.state" and one.get("from") is None]
+    joined = [
+        record for record in run.trace if record.kind == "node.state" and record.get("from") is None
+    ]
     assert joined[-1].t >= 11 * SECOND
 
 
@@ -79,7 +81,7 @@ def test_convergence_after_a_restart_includes_the_boot_and_after_a_crash_does_no
         "expect: [converged: {after: off, within: 30s}, converged: {after: back, within: 30s}]",
         {"cluster.node.boot": "40s"},
     )
-    assert [one.verdict for one in run.expectations] == ["pass", "fail"]
+    assert [expectation.verdict for expectation in run.expectations] == ["pass", "fail"]
     assert run.expectations[1].measured >= 40
 
 
@@ -162,7 +164,7 @@ def test_a_bind_mount_is_rejected_where_its_source_is_missing():
     )
     errors = {(task["node"], task["error"]) for task in run.result["services"]["a"]["tasks"]}
     missing = 'invalid mount config for type "bind": bind source path does not exist: /srv/data/db'
-    assert {one for one in errors if one[1]} == {("m1", missing), ("w2", missing)}
+    assert {error for error in errors if error[1]} == {("m1", missing), ("w2", missing)}
     assert play(load_locked(run.lock())).result["digest"] == run.result["digest"]
 
 
@@ -184,10 +186,10 @@ def test_a_node_without_a_list_has_every_path_that_no_other_lists(node, path, ex
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        ({"platform": "linux/arm46"}, "is no platform"),
-        ({"hostname": "db 1"}, "is no host name"),
-        ({"hostname": "W2"}, "that means w2"),
-        ({"folders": ["data"]}, "is no absolute path"),
+        ({"platform": "linux/arm46"}, "is not a valid platform"),
+        ({"hostname": "db 1"}, "is not a valid host name"),
+        ({"hostname": "W2"}, "it already refers to w2"),
+        ({"folders": ["data"]}, "is not an absolute path"),
     ],
 )
 def test_wrong_settings_of_a_node_are_refused(settings, message):

@@ -8,17 +8,17 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as run_command
-from simswarm.hunt.raft.run import HELD, UNKNOWN
+from simswarm.hunt.raft.run import PASSED, UNKNOWN
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.hunt.swarm.target import Swarm, caught
-from simswarm.live.validate.runs import simulate_here
+from simswarm.hunt.swarm.target import SwarmTarget, build_counterexample
+from simswarm.live.validate.runs import simulate_in_process
 from simswarm.runner import waiting
 from simswarm.runner.cluster import CommandFailed
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.testing import simulate
-from simswarm.testing.items import _lines_of
+from simswarm.testing.items import _describe_failures
 from simswarm.testing.recorded import RecordedCluster
 
 HEAD = """simswarm: 1
@@ -49,14 +49,14 @@ def write_scenario(*events: str, expect: str = "at_end: time > 1") -> str:
         ("at: 1s, drain: zone=x", "matched no node"),
         ("at: 1s, crash: [random(workers), followers]", "'followers' matched no node"),
         ("at: 1s, partition: [[w1], [running(api)]]", "'running(api)' matched no node"),
-        ("at: 1s, partition: [[all]]", "nothing is cut"),
+        ("at: 1s, partition: [[all]]", "all nodes are in the same group"),
         ("at: 1s, crash: 'random(2, workers)'", "matched only 1 node"),
         ("at: 1s, image: {'wbe:1': {start: fail}}", "no service uses the image 'wbe:1'"),
         ("at: 1s, push: {web: {healthy: never}}", "no service uses the image 'web'"),
         ("at: 1s, docker: stack rm shop", "Nothing found in stack: shop"),
         ("at: 1s, link: {from: leader, to: m1, loss: 50%}", "both ends are m1"),
         ("at: 1s, crash: {target: w1, at_effect: 9999}", "never reached effect 9999"),
-        ("at: 1s, container: web.7", "no container web.7"),
+        ("at: 1s, container: web.7", "the container web.7 is not running"),
         ("at: 7s, crash: w1", "the run ended before the event was due"),
         ("when: raft.members > 1, crash: w1", "never became true"),
         ("when: raft.members == 1, crash: w1", "true from the start"),
@@ -134,7 +134,7 @@ def test_a_cluster_refuses_a_fault_of_a_container_that_does_not_run(target):
     cluster = simswarm.Cluster(managers=1, workers=0)
     cluster.docker("service create --name web nginx")
     cluster.advance(until="converged")
-    with pytest.raises(NotFound, match=f"no container {target} runs"):
+    with pytest.raises(NotFound, match=f"the container {target} is not running"):
         cluster.act(container=target)
     with pytest.raises(InvalidSpec, match="'target' is missing"):
         cluster.act(container={"task": target})
@@ -176,7 +176,7 @@ def test_a_nemesis_allows_only_commands_to_fail(event, window, unmet):
 
 
 def test_gossip_that_never_settles_is_reported(monkeypatch):
-    monkeypatch.setattr(waiting, "unknown_member", lambda view: "m1 doesn't know w1")
+    monkeypatch.setattr(waiting, "describe_missed_join", lambda view: "m1 doesn't know w1")
     run = simswarm.run(f"{HEAD}traffic: [{{to: web, rate: 1/s}}]")
     assert run.verdict == "undecided"
     assert "m1 doesn't know w1" in run.unmet_premises[0].message
@@ -210,23 +210,25 @@ def test_tests_pages_and_validations_name_the_event():
     with pytest.raises(AssertionError, match="event 'up'"):
         simulate(text)
     run = simswarm.run(text)
-    assert next(_lines_of(run)).startswith("undecided  event 'up'")
+    assert next(_describe_failures(run)).startswith("undecided  event 'up'")
     assert "event 'up'" in run.recording().heading().summary
-    (sample,) = simulate_here(run.lock(), [1])
+    (sample,) = simulate_in_process(run.lock(), [1])
     assert [outcome.verdict for outcome in sample.outcomes.values()] == ["undecided"]
 
 
-@pytest.mark.parametrize(("listen", "verdict"), [("0s", HELD), ("never", UNKNOWN)])
+@pytest.mark.parametrize(("listen", "verdict"), [("0s", PASSED), ("never", UNKNOWN)])
 def test_a_hunt_allows_failed_commands_but_needs_a_successful_request(listen, verdict):
     traffic = f'traffic: [{{to: web, rate: 2/s}}]\nimages: {{"web:1": {{listen: {listen}}}}}'
-    hunt = Swarm(lock(load_scenario(write_scenario(TYPO) + traffic)), "calm")
-    ((_, outcome),) = hunt.outcomes([1])
+    hunt = SwarmTarget(
+        format_locked_scenario(load_scenario(write_scenario(TYPO) + traffic)), "no-faults"
+    )
+    ((_, outcome),) = hunt.run_seeds([1])
     assert outcome.verdict == verdict
 
 
 def test_a_counterexample_marks_the_events_that_failed():
     scenario = load_scenario(write_scenario(TYPO, CREATE, expect="at_end: time < 1"))
-    saved = load_scenario(caught(1, scenario, run_scenario(scenario), 2).text)
+    saved = load_scenario(build_counterexample(1, scenario, run_scenario(scenario), 2).text)
     assert [event.may_fail for event in saved.events] == [True, None]
 
 

@@ -1,9 +1,10 @@
-"""Random storms in which managers and workers come, go and change places, with faults in between.
+"""Property-based tests in which nodes join, leave and change roles during faults.
 
-Goal: find what no hand-written scenario thinks of in roles, seats and the Raft group. Method: draw
-orders to a swarm of three managers and three workers, crash, cut off and freeze machines meanwhile;
-then all is healed and started. No invariant breaks; and if a majority of the members is there and
-has its disks, somebody leads in the end (two voters may split their votes for minutes).
+They look for bugs in role changes and Raft membership that handwritten scenarios miss. Each
+generates commands for a swarm of three managers and three workers, while machines are crashed,
+partitioned and paused; then all faults are healed and all machines started. No invariant may be
+violated. If a majority of the members is up with intact disks, a leader must eventually be elected
+(two voters may split their votes for minutes).
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ def storm(events: list[dict[str, Any]]) -> dict[str, Any]:
 def check(seed: int, events: list[dict[str, Any]]) -> None:
     scenario = load_scenario("simswarm: 1\nname: storm\n", storm(events), runnable=True)
     run = simswarm.run(scenario, seed=seed)
-    assert [one.name for one in run.invariants if not one.holds] == []
+    assert [invariant.name for invariant in run.invariants if not invariant.holds] == []
     assert run.verdict == "pass", run.story()
 
 

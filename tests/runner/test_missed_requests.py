@@ -1,4 +1,4 @@
-"""Requests that a live run can't measure never decide a verdict. A simulation plays its part."""
+"""Requests that a live run can't measure never decide a verdict (tested in simulation)."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def judge(monkeypatch, expectation, port=OPEN, missed=(4, 6), events=""):
     def why(traffic, state, request):
         return "it rained" if missed[0] <= traffic._world.t / SECOND < missed[1] else ""
 
-    monkeypatch.setattr(TrafficRunner, "_why_unmeasurable", why)
+    monkeypatch.setattr(TrafficRunner, "_explain_unmeasurable", why)
     text = SCENARIO.replace("EXPECTATION", expectation).replace("PORT", str(port))
     return play(load_scenario(text.replace("EVENTS", events)))
 

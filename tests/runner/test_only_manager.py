@@ -15,7 +15,10 @@ def seconds_to_lead(cluster: str, *events: str) -> float:
         f"simswarm: 1\ncluster: {cluster}\nevents: [{', '.join(events)}]\nuntil: 80s"
     )
     assert done.verdict == "pass"
-    return min(one["at"] for one in done.result["raft"]["leader_changes"] if one["at"] >= 50) - 50
+    return (
+        min(change["at"] for change in done.result["raft"]["leader_changes"] if change["at"] >= 50)
+        - 50
+    )
 
 
 @pytest.mark.parametrize(
@@ -39,7 +42,7 @@ def test_the_only_manager_leads_at_once_after_a_restart(managers, events, raft):
     assert seconds_to_lead(cluster, *events, REBOOT) < 0.1
 
 
-def test_a_manager_that_was_the_only_one_waits_once_it_has_company():
+def test_a_manager_that_was_the_only_one_waits_once_there_are_others():
     events = "{at: 5s, promote: w1}", "{at: 30s, drain: w1}", REBOOT.replace("m1", "[m1, w1]")
     assert seconds_to_lead("{managers: 1, workers: 1}", *events) > 5
 

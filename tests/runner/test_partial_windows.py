@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.sweep.job import Cell, Job, run_job
-from simswarm.analysis.sweep.sweep import summarise, summary_rows
+from simswarm.analysis.sweep.sweep import build_summary_rows, summarise
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 
@@ -106,7 +106,7 @@ def test_an_interrupted_run_has_partial_results_except_for_windows_that_were_ove
     assert found[2].message.startswith("the run was interrupted; partial result: ")
 
 
-def test_a_percentile_is_not_judged_on_a_part():
+def test_a_percentile_is_not_evaluated_on_a_part():
     text = SLOW_UPDATE.replace("failed_requests: 0, during: up", "latency: {p99: 1us}, during: 5s")
     assert simswarm.run(text, until="11s").verdict == "undecided"
     assert simswarm.run(text).verdict == "fail"
@@ -119,7 +119,7 @@ def test_a_sweep_keeps_partial_values_out_of_its_quantiles():
     ]
     rows = [row for job in jobs for row in run_job(job)]
     assert [row["availability.partial"] for row in rows] == [True, False]
-    part, whole = summary_rows(summarise(cells, rows, ["availability"]))
+    part, whole = build_summary_rows(summarise(cells, rows, ["availability"]))
     assert (part["availability.partial"], part["availability.p50"]) == (1, None)
     assert (whole["availability.partial"], whole["availability.p50"]) == (
         0,

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.runner.faults.budget import keeps_quorum
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
@@ -36,7 +36,7 @@ expect: [{expect}]
 
 def steps(done, step: str) -> dict[str, int]:
     records = done.trace.records("patch.step")
-    return {one.node: one.t for one in records if one.get("step") == step}
+    return {record.node: record.t for record in records if record.get("step") == step}
 
 
 @pytest.mark.parametrize(
@@ -96,14 +96,18 @@ def test_a_node_gets_its_former_availability_and_a_dead_one_is_left_out():
     assert [nodes[name]["availability"] for name in nodes] == ["active", "drain", "pause", "active"]
     assert list(steps(done, "done")) == ["w1", "w2"]
     assert not nodes["w3"]["up"]
-    assert "the patch has left out w3, which was down at its turn" in done.result["warnings"]
+    assert "the patch skipped w3, which was down" in done.result["warnings"]
 
 
 def test_a_task_that_cannot_be_placed_stops_the_patch_and_fails_the_run():
     events = "{at: 0s, pause_node: w1}, {after: night, note: done}"
     expect = "{always: 'raft.members == 1', during: night}, {leader_elected: {after: night}}"
     done = simswarm.run(text(service=ON_W1, target="workers", events=events, expect=expect))
-    assert [one.verdict for one in done.expectations] == ["undecided", "undecided", "fail"]
+    assert [expectation.verdict for expectation in done.expectations] == [
+        "undecided",
+        "undecided",
+        "fail",
+    ]
     message = done.expectations[-1].message
     assert message.startswith("the patch stopped at w1: not converged after 5m")
     assert "web.1 is pending" in message
@@ -120,7 +124,7 @@ def test_a_patch_without_a_quorum_stops():
 def test_a_patch_that_is_cut_short_does_not_pass():
     done = simswarm.run(text(expect=STAYS_UP, more="until: 20s"))
     assert done.verdict == "undecided"
-    assert done.expectations[0].message == "the run ended before the patch did"
+    assert done.expectations[0].message == "the run ended before patching finished"
 
 
 def test_a_database_that_is_drained_away_from_its_volume_loses_its_data():
@@ -144,7 +148,7 @@ def test_a_machine_that_has_joined_again_is_patched():
 
 def test_two_patches_take_turns_at_a_node():
     done = simswarm.run(text(target="w1", events="{at: 6s, patch: w1}"))
-    order = [one.get("step") for one in done.trace.records("patch.step", "w1")]
+    order = [record.get("step") for record in done.trace.records("patch.step", "w1")]
     assert order == ["drain", "shutdown", "off", "back", "done"] * 2
     assert done.result["nodes"]["w1"]["availability"] == "active"
 
@@ -154,19 +158,19 @@ def test_the_story_has_three_lines_for_a_worker():
     assert [line.text for line in done.story_lines()[1:]] == [
         "patch w1",
         "patch: w1 is drained",
-        "patch: w1 is empty, and is switched off for 20 s",
-        "patch: w1 is back and takes tasks again",
+        "patch: w1 has no tasks left, and is powered off for 20 s",
+        "patch: w1 is back and accepts tasks again",
         "the patch is complete",
     ]
 
 
-def test_it_is_locked_replayed_and_forked():
+def test_a_patch_can_be_locked_replayed_and_forked():
     scenario = load_scenario(text(target="random(workers)"))
     done = play(scenario)
     assert "random" not in done.lock()
     assert simswarm.run(done.lock()).digest == done.digest
-    fork = play(forked(scenario, 15 * SECOND, ["scale: {web: 4}"]))
-    before = [[one for one in run.records if one.t < 15 * SECOND] for run in (done, fork)]
+    fork = play(fork_scenario(scenario, 15 * SECOND, ["scale: {web: 4}"]))
+    before = [[record for record in run.records if record.t < 15 * SECOND] for run in (done, fork)]
     assert before[0] == before[1]
     assert steps(fork, "complete")
     assert "web 3 -> 4 tasks" in [line.text for line in fork.story_lines()]

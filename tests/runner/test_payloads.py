@@ -29,7 +29,7 @@ class Searcher:
 
     def on_step(self, host, given, effects) -> None:
         for effect in effects:
-            if isinstance(effect, Write) and any(PAYLOAD in one for one in effect.records):
+            if isinstance(effect, Write) and any(PAYLOAD in record for record in effect.records):
                 self.written.append(f"{host.name}: {effect.file}")
             elif isinstance(effect, Send) and PAYLOAD in effect.frame:
                 self.sent.add((host.name, effect.target))

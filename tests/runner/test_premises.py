@@ -21,7 +21,10 @@ PROXY = 'network "proxy" is declared as external, but could not be found.'
 
 def verdicts(text: str) -> dict[str, tuple[str, str]]:
     run = simswarm.run(HEAD + text)
-    return {one["name"]: (one["verdict"], one["message"]) for one in run.result["expectations"]}
+    return {
+        expectation["name"]: (expectation["verdict"], expectation["message"])
+        for expectation in run.result["expectations"]
+    }
 
 
 def test_a_stack_that_is_never_deployed_fails_everything_about_it():
@@ -44,7 +47,7 @@ expect:
     assert (found["led"][0], found["alone"][0]) == ("pass", "pass")
 
 
-def test_what_a_stack_needs_may_be_created_first():
+def test_the_prerequisites_of_a_stack_may_be_created_first():
     found = verdicts("""
 stack:
   services: {web: {image: "web:1", networks: [proxy]}}
@@ -69,7 +72,9 @@ stack:
 expect: [converged: {within: 5s}]
 """
     )
-    calls = [(one.get("method"), one.get("error")) for one in run.trace if one.kind == "call"]
+    calls = [
+        (record.get("method"), record.get("error")) for record in run.trace if record.kind == "call"
+    ]
     assert calls == [("stack deploy infra", None), ("stack deploy app", None)]
     assert run.result["verdict"] == "pass"
 
@@ -118,7 +123,7 @@ expect:
         f"docker: {{command: stack deploy -c x.yml shop, stack: {SECRETIVE}}}",
     ],
 )
-def test_a_deploy_that_fails_under_way_fails_what_is_expected_of_that_stack(deploy):
+def test_a_deploy_that_fails_midway_fails_the_expectations_of_its_stack(deploy):
     found = verdicts(
         WEB
         + f"""
@@ -147,7 +152,7 @@ expect: [converged: {{after: again, within: 10s}}]
     assert found["converged"][0] == "pass"
 
 
-def test_a_service_that_can_not_be_created_fails_what_is_expected_of_it():
+def test_a_service_that_cannot_be_created_fails_its_expectations():
     found = verdicts(
         WEB
         + """
@@ -176,18 +181,21 @@ def test_a_swarm_without_services_has_not_converged():
 @pytest.mark.parametrize(
     ("event", "reason"),
     [
-        ("crash: running(web)", "crash: there is no such node now"),
-        ("drain: running(web)", "drain: there is no such node now"),
+        ("crash: running(web)", "crash: the target matches no node"),
+        ("drain: running(web)", "drain: the target matches no node"),
         ("pause: w7", "there is no node w7"),
         ("restart: w1", "w1 is up: restart does nothing"),
-        ("partition: [[all]]", "all nodes are on one side: nothing is cut"),
+        ("partition: [[all]]", "the partition has no effect: all nodes are in the same group"),
         ("link: {from: w7, to: m1, loss: 10%}", "there is no node w7"),
         ("clock: {target: w7, jump: 1h}", "there is no node w7"),
-        ("disk: {target: w1, corrupt: 10%}", "w1 keeps no log: nothing is corrupted there"),
-        ("container: {target: web.9, exit: 1}", "no container web.9 runs now: nothing exits"),
+        ("disk: {target: w1, corrupt: 10%}", "w1 has no Raft log to corrupt"),
+        (
+            "container: {target: web.9, exit: 1}",
+            "the container web.9 is not running: the event has no effect",
+        ),
     ],
 )
-def test_what_depends_on_an_event_that_hit_nobody_is_undecided(event, reason):
+def test_an_expectation_on_an_event_without_targets_is_undecided(event, reason):
     found = verdicts(
         WEB
         + f"""
@@ -203,13 +211,13 @@ expect:
   - {{name: free, converged: {{within: 5s}}}}
 """
     )
-    undecided = ("undecided", f"event 'lost' did nothing: {reason}")
+    undecided = ("undecided", f"event 'lost' had no effect: {reason}")
     assert found["after"] == found["during"] == undecided
     assert found["noted"] == ("undecided", undecided[1].replace("lost", "later"))
     assert found["free"][0] == "pass"
 
 
-def test_an_event_that_hits_somebody_once_has_done_something():
+def test_an_event_that_hits_a_target_once_took_effect():
     found = verdicts(
         WEB
         + """
@@ -220,7 +228,7 @@ expect: [converged: {after: lost, within: 20s}]
     assert found["converged"][0] == "pass"
 
 
-def test_a_command_about_something_that_is_not_there_did_nothing():
+def test_a_command_on_a_missing_object_has_no_effect():
     found = verdicts(
         WEB
         + """
@@ -233,7 +241,7 @@ expect:
     )
     nothing = (
         "undecided",
-        "event 'up' did nothing: Error response from daemon: service nope not found",
+        "event 'up' had no effect: Error response from daemon: service nope not found",
     )
     assert found == {"calm": nothing, "more": nothing}
 
@@ -259,11 +267,11 @@ expect: [converged: {{after: asked, within: 6s}}]
     )
     verdict, said = found["converged"]
     assert verdict == "undecided"
-    assert said.startswith("event 'asked' did nothing: ")
+    assert said.startswith("event 'asked' had no effect: ")
     assert message in said
 
 
-def test_a_refusal_that_is_expected_is_no_reason_for_doubt():
+def test_an_expected_refusal_does_not_make_the_run_undecided():
     found = verdicts(
         WEB
         + """
@@ -276,7 +284,7 @@ expect:
     assert (found["no"][0], found["calm"][0]) == ("pass", "pass")
 
 
-def test_a_command_that_succeeded_once_has_done_something():
+def test_a_command_that_succeeded_once_took_effect():
     found = verdicts(
         WEB
         + """
@@ -287,7 +295,7 @@ expect: [converged: {after: made, within: 6s}]
     assert found["converged"][0] == "pass"
 
 
-def test_a_command_without_an_answer_may_have_done_something():
+def test_a_command_without_a_response_may_have_taken_effect():
     found = verdicts(
         WEB
         + """

@@ -1,8 +1,8 @@
-"""Random scenarios: whatever happens to a swarm, no invariant breaks and the run can be repeated.
+"""Random scenarios violate no invariant and are reproducible.
 
-Goal: find what no hand-written scenario thinks of. Method: draw a cluster, a stack and a list of
-events; run it; then run its locked form and compare. Liveness is not judged: a swarm may well end
-up unable to converge.
+These tests look for bugs that handwritten scenarios miss. Each generates a cluster, a stack and a
+list of events, runs the scenario, then runs its locked form and compares the two. Liveness is not
+checked, because a swarm may legitimately be unable to converge.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.runner.results.run import locked
+from simswarm.runner.results.run import lock_scenario
 from simswarm.scenario.loading.load import load_scenario
 
 TARGETS = ["leader", "followers", "m1", "w1", "w2", "minority", "random(workers)", "running(web)"]
@@ -114,9 +114,9 @@ def check(seed: int, cluster: dict, update: dict, events: list[dict]) -> None:
     settings = {"cluster": cluster, "stack": stack(update), "events": events, "images": IMAGES}
     scenario = load_scenario("simswarm: 1\nname: drawn\n", settings, runnable=True)
     run = simswarm.run(scenario, seed=seed)
-    assert [one.name for one in run.invariants if not one.holds] == []
+    assert [invariant.name for invariant in run.invariants if not invariant.holds] == []
     assert run.story()
-    again = simswarm.run(locked(scenario, seed, None, run.resolved))
+    again = simswarm.run(lock_scenario(scenario, seed, None, run.resolved))
     assert (again.digest, again.result["trace_digest"]) == (
         run.digest,
         run.result["trace_digest"],

@@ -6,9 +6,9 @@ import pytest
 
 import simswarm
 from simswarm.live.options import LiveOptions
-from simswarm.live.support import check_live
-from simswarm.scenario.loading.load import load_scenario, read
-from simswarm.scenario.loading.write import lock
+from simswarm.live.support import check_live_support
+from simswarm.scenario.loading.load import load_scenario, read_scenario
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
 STACK = "stack: {services: {web: {image: 'web:1'}}}"
@@ -168,7 +168,7 @@ def test_a_tag_of_one_node_runs_the_image_that_it_refers_to():
 def test_digests_are_pinned_only_where_they_can_matter():
     assert not load_scenario(scenario()).pins_digests
     with_push = load_scenario(scenario("{at: 1s, push: {'web:1': {exit: 1s}}}"))
-    assert load_scenario(lock(with_push)).pins_digests
+    assert load_scenario(format_locked_scenario(with_push)).pins_digests
     with pytest.raises(InvalidSpec, match="digests=True"):
         simswarm.Cluster(1, 0).act(push={"web:1": {}})
 
@@ -177,12 +177,12 @@ def test_digests_are_pinned_only_where_they_can_matter():
     ("action", "message"),
     [
         ("push: {}", "needs an image"),
-        ("push: {'Web:1': {}}", "no tag of an image"),
-        (f"push: {{'web@sha256:{'a' * 64}': {{}}}}", "no tag of an image"),
-        ("push: {'web:1': {pull: missing}}", "can't be missing"),
-        ("push: {'web:1': {}}, for: 1s", "can't be undone"),
+        ("push: {'Web:1': {}}", "not an image tag"),
+        (f"push: {{'web@sha256:{'a' * 64}': {{}}}}", "not an image tag"),
+        ("push: {'web:1': {pull: missing}}", "can't have 'pull: missing'"),
+        ("push: {'web:1': {}}, for: 1s", "can't be reverted"),
         ("registry: {}", "down"),
-        ("registry: {down: false}, for: 1s", "only an outage"),
+        ("registry: {down: false}, for: 1s", "only to a registry outage"),
         ("docker: tag web:1 Web", "must be lowercase"),
     ],
 )
@@ -195,6 +195,6 @@ def test_invalid_events_are_refused(action, message):
     "action", ["push: {'web:1': {}}", "registry: {down: true}", "docker: rmi web:1"]
 )
 def test_a_live_run_refuses_what_needs_a_registry(action):
-    reading, _ = read(scenario(f"{{at: 1s, {action}}}"), {})
-    problems = check_live(reading, LiveOptions())
-    assert [one.code for one in problems if "has no registry" in one.hint] == ["E401"]
+    reading, _ = read_scenario(scenario(f"{{at: 1s, {action}}}"), {})
+    problems = check_live_support(reading, LiveOptions())
+    assert [problem.code for problem in problems if "has no registry" in problem.hint] == ["E401"]

@@ -1,4 +1,4 @@
-"""Secrets and configs in a swarm: on the nodes that need them alone, and never in a file."""
+"""Secrets and configs are only on the nodes that need them, and never in a file."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import zipfile
 import pytest
 
 import simswarm
-from simswarm.hunt.determinism import check_again
+from simswarm.hunt.determinism import verify_determinism
 from simswarm.report.story import Story
 from simswarm.runner.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
-from simswarm.swarm.model.expansion import expanded_payload
+from simswarm.swarm.model.expansion import expand_payload_template
 from simswarm.swarm.model.objects import NodeDescription, TaskState
 from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec, fingerprint
 
@@ -51,7 +51,7 @@ def files(tmp_path):
 NODES = {"cluster.nodes": {"w1": {"labels": {"disk": "ssd"}}, "w2": {"labels": {"disk": "ssd"}}}}
 
 
-def test_a_secret_is_where_its_tasks_are_and_goes_with_them(files):
+def test_a_secret_is_only_on_the_nodes_of_its_tasks_and_is_removed_with_them(files):
     run = simswarm.run(files, set=NODES)
     assert run.verdict == "pass"
     came = run.trace.records("secret.delivered")
@@ -74,7 +74,7 @@ def test_nobody_finds_the_payload_in_a_bundle_and_the_run_can_be_repeated(files,
     assert b"q7Zx" not in content
     assert b"fsync" not in content  # as base64, but there
     files.parent.joinpath("pw.txt").unlink()
-    assert check_again(run, lock) is None
+    assert verify_determinism(run, lock) is None
 
 
 def test_exposure_fails_where_a_secret_spreads(files):
@@ -82,11 +82,13 @@ def test_exposure_fails_where_a_secret_spreads(files):
     path.write_text(SCENARIO.replace("node.labels.disk==ssd", "node.role==worker"))
     run = simswarm.run(path, set=NODES)
     assert run.verdict == "fail"
-    verdicts = [(one["kind"], one["verdict"]) for one in run.result["expectations"]]
+    verdicts = [
+        (expectation["kind"], expectation["verdict"]) for expectation in run.result["expectations"]
+    ]
     assert verdicts == [("exposure", "fail"), ("exposure", "fail")]
 
 
-def test_a_secret_that_can_not_be_read_is_an_error_at_its_place(files):
+def test_a_secret_that_cannot_be_read_is_an_error_at_its_location(files):
     (files.parent / "pw.txt").unlink()
     with pytest.raises(ScenarioError, match=r"open pw\.txt: no such file or directory"):
         simswarm.run(files)
@@ -125,18 +127,18 @@ expect:
 """)
     run = simswarm.run(path)
     assert run.verdict == "pass", run.result["expectations"]
-    left = [one.get("secret") for one in run.trace.records("secret.removed")]
+    left = [record.get("secret") for record in run.trace.records("secret.removed")]
     assert set(left) == {"pw1"}
 
 
-def test_dis14_a_driver_provides_what_nobody_stored():
+def test_dis14_a_driver_provides_a_secret_that_is_not_stored():
     swarm = Cluster(1, 2, secret_drivers={"vault": {"missing": "gone", "reusable": False}})
     for name in ("pw", "gone"):
         swarm.docker(f"secret create --driver vault {name}")
     swarm.docker("service create --name web --replicas 3 --secret pw nginx")
     swarm.docker("service create --name bad --secret gone nginx")
     swarm.advance(10)
-    came = [one.get("sha256") for one in swarm.trace if one.kind == "secret.delivered"]
+    came = [record.get("sha256") for record in swarm.trace if record.kind == "secret.delivered"]
     assert len(came) == len(set(came)) == 3, "each task has its own"
     assert swarm.docker("service ls --format '{{.Name}} {{.Replicas}}'") == "bad 0/1\nweb 3/3"
     told = [line.text for line in Story().tell(swarm.trace)]
@@ -154,7 +156,9 @@ def test_a_service_that_went_back_to_removed_secret_or_config_fails_when_it_star
     swarm.docker(f"{kind} rm gone")
     swarm.docker("service rollback --detach web")
     swarm.advance(20)
-    ended = {(one.status.state, one.status.error) for one in swarm.tasks("web") if one.status.error}
+    ended = {
+        (task.status.state, task.status.error) for task in swarm.tasks("web") if task.status.error
+    }
     why = f"unable to get {kind} from {kind} store: {kind} {id} not found"
     assert ended == {(TaskState.FAILED, f"starting container failed: {why}")}
 
@@ -175,7 +179,10 @@ def test_a_template_is_expanded_for_each_task_and_a_wrong_one_fails_it():
     (task,) = swarm.tasks("web")
     assert task.status.state is TaskState.RUNNING
     spec = SecretOrConfigSpec("page", template.encode(), templating="golang")
-    assert expanded_payload(spec, task, NodeDescription(), lambda kind, file: b"x") == b"web.1 b x"
+    assert (
+        expand_payload_template(spec, task, NodeDescription(), lambda kind, file: b"x")
+        == b"web.1 b x"
+    )
     (error,) = {task.status.error for task in swarm.tasks("bad")} - {""}
     assert error.startswith("starting container failed: unable to get config from config store")
     assert error.endswith("error calling config: config target part not found")

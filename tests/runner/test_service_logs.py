@@ -1,4 +1,4 @@
-"""`docker service logs` on whole swarms: what it prints and refuses, and how it is followed."""
+"""`docker service logs` on full swarms: output, errors, and `--follow`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def ids_of(swarm: Cluster) -> dict[str, str]:
     return dict(line.split() for line in listed.splitlines())
 
 
-def test_agt11_every_node_says_what_its_containers_printed(shop):
+def test_agt11_every_node_returns_the_output_of_its_containers(shop):
     lines = shop.docker("service logs web").splitlines()
     assert len(lines) == 10
     names = {id: name for name, id in ids_of(shop).items()}
@@ -121,7 +121,7 @@ def test_refusals_are_dockers(shop, line, words):
     assert refused(shop, f"service logs {line}") == words
 
 
-def test_agt11_what_is_missing_is_said_at_the_end():
+def test_agt11_missing_logs_are_reported_at_the_end():
     swarm = Cluster(1, 2)
     swarm.docker("service create --name web --replicas 3 shop/web:1")
     swarm.docker("service create --name lost --constraint node.labels.x==y shop/web:1")
@@ -174,9 +174,9 @@ def test_a_followed_log_ends_with_the_leader_that_it_comes_from():
 
 
 def test_following_is_refused_where_nothing_could_end_it(shop):
-    with pytest.raises(Unsupported, match="--follow never ends by itself"):
+    with pytest.raises(Unsupported, match="--follow never terminates"):
         shop.docker("service logs -f web")
     with pytest.raises(InvalidSpec, match="only service logs"):
         shop.follow("service ls")
-    with pytest.raises(Unsupported, match="can't be followed"):
+    with pytest.raises(Unsupported, match="doesn't support streaming output"):
         RecordedCluster(1, 0).follow("service logs web")

@@ -1,15 +1,15 @@
-"""The scenarios that come along are numbered in order, and say where they come from."""
+"""The shipped scenarios are numbered in order, and cite their sources."""
 
 from __future__ import annotations
 
 import re
 
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.shipped import shipped_folder
+from simswarm.scenario.shipped import get_shipped_directory
 
 
 def test_lessons_are_numbered_without_gaps_and_ask_one_question():
-    lessons = sorted(shipped_folder().glob("teaching/[0-9]*.yaml"))
+    lessons = sorted(get_shipped_directory().glob("teaching/[0-9]*.yaml"))
     assert [int(path.name[:2]) for path in lessons] == list(range(1, len(lessons) + 1))
     for path in lessons:
         lesson = load_scenario(path)
@@ -18,12 +18,12 @@ def test_lessons_are_numbered_without_gaps_and_ask_one_question():
 
 
 def test_incidents_cite_where_they_happened():
-    for path in shipped_folder().glob("incidents/*.yaml"):
+    for path in get_shipped_directory().glob("incidents/*.yaml"):
         assert re.match(r"# (moby|docker|hashicorp|traefik)/\w+#\d+", path.read_text()), path.name
 
 
 def test_incidents_name_their_engine():
-    incidents = sorted(shipped_folder().glob("incidents/*.yaml"))
+    incidents = sorted(get_shipped_directory().glob("incidents/*.yaml"))
     assert incidents
     for path in incidents:
         assert "engine" in load_scenario(path).cluster.model_fields_set, path.name

@@ -37,8 +37,13 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             "{}",
             r"runs 0 of 2 tasks at the end: web.1 is pending \(no suitable node .*; 1 other task ",
         ),
-        (f"deploy: {{mode: global, {ON_W1}}}", LOSE_W1, "{}", "has no task at the end: no node "),
-        ("", "", EXITS, r"runs 0 of 1 task .* the one before it has failed on .*exit \(3\)"),
+        (
+            f"deploy: {{mode: global, {ON_W1}}}",
+            LOSE_W1,
+            "{}",
+            "has no task at the end: no ready, active node ",
+        ),
+        ("", "", EXITS, r"runs 0 of 1 task .* the previous task has failed on .*exit \(3\)"),
         (f"deploy: {{mode: global, {ONCE}}}", "", EXITS, "runs 0 of 2 tasks .*web.m1 has failed"),
         (f"deploy: {{mode: replicated-job, {ONCE}}}", "", EXITS, "has completed 0 of 1 task "),
         ("healthcheck: {test: x, interval: 1s}", "", "{healthy: never}", r".*\(unhealthy\)"),
@@ -46,7 +51,8 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             f"deploy: {{{ON_W1}}}",
             "{at: 5s, crash: [m1, w1]}",
             "{}",
-            "runs 0 of 1 task at the end: there is no leader; web.1 is running on w1 only as far",
+            "runs 0 of 1 task at the end: there is no leader; web.1 is running on w1 according"
+            " to the managers",
         ),
     ],
 )

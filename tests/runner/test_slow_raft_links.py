@@ -30,7 +30,7 @@ until: 65s
 
 
 def timeouts(done, *, snapshot: bool) -> int:
-    return sum(one.get("snapshot") is snapshot for one in done.trace.records("raft.timeout"))
+    return sum(record.get("snapshot") is snapshot for record in done.trace.records("raft.timeout"))
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,13 @@
-"""The story: its sentences, one by one and as a whole."""
+"""The story of a run: individual sentences, and complete stories."""
 
 from __future__ import annotations
 
 import pytest
 
 import simswarm
-from simswarm.report.story import Story, span
+from simswarm.report.story import Story, format_span
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 
 UP = ("", "swarm.up", {"leader": "m1", "term": 1})
 
@@ -18,7 +18,7 @@ def told(*records: tuple, start: float = 0.0) -> list[str]:
     for record in (UP, *records):
         node, kind, fields, *at = record
         t = int((at[0] if at else start) * SECOND)
-        story.on_record(record_of(t, node, kind, tuple(fields.items())))
+        story.on_record(create_trace_record(t, node, kind, tuple(fields.items())))
     story.close()
     return [f"{line.text}" + (f" [{line.remark}]" if line.remark else "") for line in story.lines][
         1:
@@ -34,7 +34,7 @@ def event(id: str, action: str, text: str, **fields) -> tuple:
     return "", "event", {"id": id, "action": action, "text": text} | fields
 
 
-def test_how_long_there_was_no_leader_is_told_where_it_was_lost():
+def test_the_leaderless_time_is_reported_where_the_leader_was_lost():
     lines = told(
         event("crash", "crash", "crash m1"),
         ("m1", "process.crash", {"lose": "unsynced"}, 0.0),
@@ -45,13 +45,13 @@ def test_how_long_there_was_no_leader_is_told_where_it_was_lost():
     )
     assert lines == [
         "m1 loses power [event crash]",
-        "no leader for 14.2 s: nothing can be scheduled, running tasks go on",
+        "no leader for 14.2 s: nothing can be scheduled, existing tasks keep running",
         "m3 is leader, term 2",
         "m1 is back, now follower",
     ]
 
 
-def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
+def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
     lines = told(("m1", "process.crash", {"lose": "nothing"}))
     assert lines == ["m1 is killed", "no leader from here on: nothing can be scheduled"]
 
@@ -59,7 +59,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
 @pytest.mark.parametrize(
     ("record", "sentence"),
     [
-        (("w1", "process.crash", {"lose": "disk"}), "w1 burns down, its disk is gone"),
+        (("w1", "process.crash", {"lose": "disk"}), "w1 crashes and loses its disk"),
         (("w1", "process.crash", {"reason": "shutdown"}), "w1 is stopped by its user"),
         (
             ("w1", "process.crash", {"reason": "its process was killed by SIGKILL"}),
@@ -67,7 +67,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         ),
         (
             ("m2", "node.locked", {"message": "identity: this manager is locked"}),
-            "m2 stays away: it is locked and needs its unlock key",
+            "m2 can't rejoin: the manager is locked and needs the unlock key",
         ),
         (
             (
@@ -75,10 +75,10 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
                 "node.certificate",
                 {"action": "expired", "message": "the certificate has expired"},
             ),
-            "w1 stays away: the certificate has expired",
+            "w1 can't rejoin: the certificate has expired",
         ),
         (("w1", "process.pause", {}), "w1 freezes"),
-        (("w1", "process.resume", {}), "w1 goes on"),
+        (("w1", "process.resume", {}), "w1 resumes"),
         (("w1", "process.restart", {}), "w1 has booted"),
         (("", "network.partition", {"groups": ("m1,m2", "m3")}), "the network splits: m1 m2 | m3"),
         (("", "network.heal", {"targets": ()}), "the network heals"),
@@ -93,7 +93,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
                 {"sources": ("m1",), "targets": ("a", "b", "c", "d"), "loss": 50_000}
                 | {"latency": 80_000_000, "jitter": 20_000_000},
             ),
-            "links get worse, m1 to 4 nodes: +80 ms ± 20 ms, 5% lost",
+            "links degrade, m1 to 4 nodes: +80 ms ± 20 ms, 5% lost",
         ),
         (
             ("m1", "node.state", {"subject": "w1", "from": "ready", "to": "down", "message": "x"}),
@@ -113,11 +113,11 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         ),
         (
             ("m3", "raft.alone", {"index": 9, "term": 2, "dropped": 0}),
-            "m3 goes on alone, with what it knows to be agreed",
+            "m3 forces a new cluster from its committed state",
         ),
         (
             ("m1", "store.wedged", {"successor": None}),
-            "m1's store has stood still for 30 s: nobody can take over",
+            "m1's store has been stalled for 30 s: no manager can take over",
         ),
         (
             ("m1", "clock.fault", {"targets": ("m1",), "skew": 5_000_000_000}),
@@ -140,11 +140,11 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         (("m1", "service.spec", {"service": "a", "action": "remove"}), "a is removed"),
         (
             ("w1", "secret.delivered", {"secret": "pw", "service": "db"}),
-            "secret pw is handed to w1, for db",
+            "secret pw is delivered to w1, for db",
         ),
         (
             ("w1", "secret.removed", {"secret": "pw", "service": "db"}),
-            "secret pw is taken back from w1",
+            "secret pw is removed from w1",
         ),
         (
             ("m1", "service.update", {"service": "a", "to": "paused", "message": "why"}),
@@ -152,7 +152,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         ),
         (
             ("m1", "task.message", {"service": "a", "error": "no suitable node"}),
-            "a has tasks that wait: no suitable node",
+            "a has waiting tasks: no suitable node",
         ),
         (
             ("", "invariant", {"name": "election safety", "message": "two leaders"}),
@@ -160,7 +160,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         ),
     ],
 )
-def test_the_vocabulary(record, sentence):
+def test_each_record_kind_has_its_sentence(record, sentence):
     assert told(record) == [sentence]
 
 
@@ -180,20 +180,20 @@ def test_many_tasks_make_one_sentence():
     ]
 
 
-def test_a_secret_of_several_services_is_told_with_all_of_them():
+def test_a_secret_of_several_services_is_reported_with_all_of_them():
     def handed(node: str, service: str) -> tuple:
         return node, "secret.delivered", {"secret": "pw", "service": service}
 
     lines = told(handed("w1", "db"), handed("w2", "app"), handed("w3", "app"))
-    assert lines == ["secret pw is handed to w1, w2, w3, for db, app"]
+    assert lines == ["secret pw is delivered to w1, w2, w3, for db, app"]
 
 
-def test_a_task_that_fails_again_and_again_is_told_only_so_often():
+def test_a_task_that_fails_again_and_again_is_reported_a_limited_number_of_times():
     failures = [(*task(n, "failed", exit_code=1), float(n)) for n in range(1, 20)]
     lines = told(*failures)
     assert len(lines) == 5
     assert lines[0] == "web.1 fails on w1: exit 1"
-    assert lines[-1] == "web.5 fails on w1: exit 1; more of these are not told"
+    assert lines[-1] == "web.5 fails on w1: exit 1; further failures are not shown"
 
 
 def test_the_end_of_a_task_that_was_replaced_is_no_new_failure():
@@ -201,7 +201,7 @@ def test_the_end_of_a_task_that_was_replaced_is_no_new_failure():
     assert told((*lost, 9.0)) == ["the old web.1 on w1 has ended: task: non-zero exit (255)"]
 
 
-def test_the_error_of_a_command_is_remarked_with_the_event_that_gave_it():
+def test_the_error_of_a_command_is_attributed_to_its_event():
     lines = told(
         event("first", "update", "service update a"),
         event("second", "drain", "node update --availability drain w1"),
@@ -226,7 +226,7 @@ def test_no_event_is_named_where_two_commands_of_one_instant_may_be_the_cause():
     assert lines == ["w1 is drained", "w2 is drained"]
 
 
-def test_what_follows_an_event_at_once_is_remarked_to_be_its_doing():
+def test_an_immediate_consequence_is_attributed_to_its_event():
     lines = told(
         event("out", "drain", "node update --availability drain w1"),
         ("m1", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}, 0.2),
@@ -239,8 +239,8 @@ def test_what_follows_an_event_at_once_is_remarked_to_be_its_doing():
     ("length", "words"),
     [(300_000_000, "300 ms"), (14_200_000_000, "14.2 s"), (125 * SECOND, "2m05s")],
 )
-def test_spans_are_written_as_people_say_them(length, words):
-    assert span(length) == words
+def test_durations_are_human_readable(length, words):
+    assert format_span(length) == words
 
 
 def test_the_story_of_the_demo():
@@ -269,13 +269,13 @@ def test_drain_says_how_many_tasks_must_leave():
         (*on("w1", **{"from": "drain", "to": "active"}), 7.0),
     )
     assert [line for line in lines if line.startswith("w")][-3:] == [
-        "w1 is drained: its 2 tasks must leave at once",
+        "w1 is drained: its 2 tasks must stop immediately",
         "w2 gets no new tasks and keeps its task",
-        "w1 takes tasks again; what moved away stays there",
+        "w1 accepts tasks again; rescheduled tasks don't move back",
     ]
 
 
-def test_a_task_that_is_rejected_during_its_restart_delay_is_not_given_up():
+def test_a_task_that_is_rejected_during_its_restart_delay_is_not_abandoned():
     lines = told(
         task(1, "running"),
         (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
@@ -286,14 +286,14 @@ def test_a_task_that_is_rejected_during_its_restart_delay_is_not_given_up():
     assert not any("not restarted" in line for line in lines)
 
 
-def test_what_ends_for_good_is_told_when_that_is_certain():
+def test_a_permanent_stop_is_reported_once_it_is_certain():
     """At first it may still be restarted: the line is put in at the end, in its place."""
     lines = told(
         task(1, "running"),
         (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
         (*on("w2", **{"from": "active", "to": "drain"}), 60.0),
     )
-    assert lines[-2:] == ["web 1 -> 0 tasks: the one that ended is not restarted", "w2 is drained"]
+    assert lines[-2:] == ["web 1 -> 0 tasks: the exited task is not restarted", "w2 is drained"]
     again = told(
         task(1, "running"),
         (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
@@ -315,7 +315,7 @@ def waits(number: int, error: str, service: str = "web") -> tuple:
     return "m1", "task.message", {"task": f"t{number}", "service": service, "error": error}
 
 
-def test_a_reason_to_wait_is_told_if_it_lasts():
+def test_a_reason_to_wait_is_reported_if_it_lasts():
     lines = told(
         (*task(1, "pending"), 1.0),
         (*waits(1, "6 nodes not available"), 1.0),
@@ -326,10 +326,10 @@ def test_a_reason_to_wait_is_told_if_it_lasts():
         (*task(2, "assigned"), 7.0),
         ("", "event", {"id": "x", "action": "note", "text": "later"}, 11.0),
     )
-    assert [line for line in lines if "wait" in line] == ["web has tasks that wait: no label"]
+    assert [line for line in lines if "wait" in line] == ["web has waiting tasks: no label"]
 
 
-def test_a_refusal_is_told_without_the_names_of_its_protocol():
+def test_a_refusal_is_reported_without_the_names_of_its_protocol():
     reason = "name conflicts with an existing object: service web already exists"
     error = f"Error response from daemon: rpc error: code = AlreadyExists desc = {reason}"
     call = {"method": "service create --name web nginx", "error": error}
@@ -337,7 +337,7 @@ def test_a_refusal_is_told_without_the_names_of_its_protocol():
 
 
 @pytest.mark.parametrize("ending", ["complete", "failed"])
-def test_a_task_that_its_health_check_has_stopped_is_told_as_unhealthy(ending):
+def test_a_task_that_its_health_check_has_stopped_is_reported_as_unhealthy(ending):
     check = "w1", "engine.health", {"task": "t1", "healthy": False}
     lines = told(task(1, "starting"), check, task(1, ending))
     assert "web.1 is unhealthy on w1: it never passed a health check and is stopped" in lines
@@ -357,20 +357,20 @@ TURNS = "web.1 turns unhealthy on w1: it fails its health check and is stopped"
 
 @pytest.mark.parametrize("desired", ["running", "shutdown"])
 @pytest.mark.parametrize("before", [health(healthy=True), task(1, "running")])
-def test_a_task_that_was_well_is_told_to_turn_unhealthy(before, desired):
+def test_a_healthy_task_that_turns_unhealthy_is_reported(before, desired):
     assert TURNS in told(before, health(healthy=False), task(1, "complete", desired))
 
 
-@pytest.mark.parametrize(("asked", "cause"), [(9, "; db doesn't answer (no such host)"), (1, "")])
+@pytest.mark.parametrize(("asked", "cause"), [(9, "; db doesn't respond (no such host)"), (1, "")])
 def test_the_service_that_the_last_health_check_missed_is_named(asked, cause):
     ending = (*health(healthy=False), 9), (*task(1, "complete"), 12)
     assert TURNS + cause in told(health(healthy=True), (*needs("unhealthy"), asked), *ending)
 
 
-def test_exits_for_want_of_a_service_are_told_five_times():
+def test_exits_due_to_a_missing_dependency_are_reported_five_times():
     records = [(needs("exit", n), task(n, "failed", exit_code=1)) for n in range(1, 9)]
     lines = [line for line in told(*sum(records, ())) if "exits" in line]
-    assert lines[0] == "web.1 exits with 1: db doesn't answer (no such host)"
+    assert lines[0] == "web.1 exits with 1: db doesn't respond (no such host)"
     assert len(lines) == 5
 
 

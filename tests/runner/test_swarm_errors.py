@@ -23,7 +23,7 @@ def damage(swarm):
     swarm.advance("10s")
 
 
-def test_a_manager_with_a_damaged_log_answers_until_it_has_left():
+def test_a_manager_with_a_damaged_log_responds_until_it_has_left():
     swarm = Cluster(1, 0)
     damage(swarm)
     assert swarm.docker(STATE).startswith(
@@ -73,7 +73,7 @@ def test_a_certificate_that_expired_while_the_node_was_off_is_its_error():
 
 
 def test_info_refuses_fields_that_it_lacks():
-    with pytest.raises(Unsupported, match="has only"):
+    with pytest.raises(Unsupported, match="supports only"):
         Cluster(1, 0).docker("info -f '{{.ServerVersion}}'")
 
 

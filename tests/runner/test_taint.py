@@ -1,5 +1,7 @@
-"""After runs with faults a secret is found nowhere but where its tasks were: no disk, no trace, no
-bundle and no message to anybody else has its bytes."""
+"""After a run with faults, a secret's bytes appear only on the nodes of its tasks.
+
+They are on no disk, and in no trace, bundle or message to another node.
+"""
 
 from __future__ import annotations
 

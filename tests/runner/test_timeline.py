@@ -1,4 +1,4 @@
-"""Triggers: what fires when, in which order, and what is undone."""
+"""Event triggers: firing times, order, and undoing."""
 
 from __future__ import annotations
 
@@ -90,12 +90,12 @@ def test_a_tie_that_arises_late_still_runs_in_file_order():
     assert play.run(10)[1:] == [(2, "follower"), (2, "plain")]
 
 
-def test_what_is_undone_is_undone_once_after_its_time():
+def test_a_timed_event_is_undone_once_after_its_duration():
     play = Play({"at": "1s", "crash": "m1", "for": "30s", "id": "dark"})
-    assert play.line.required_until() == 31 * SECOND
+    assert play.line.get_required_end_time() == 31 * SECOND
     assert play.run(60) == [(1, "crash"), (31, "undo crash")]
     assert play.event_times.undone == {"dark": 31 * SECOND}
-    assert play.line.required_until() == 31 * SECOND
+    assert play.line.get_required_end_time() == 31 * SECOND
 
 
 def test_a_condition_fires_once_on_its_edge():
@@ -144,7 +144,7 @@ def test_random_periods_come_from_the_seed_and_stay_in_their_range():
     assert times(2) != first
 
 
-def test_what_waits_or_repeats_without_end_does_not_prolong_a_run():
+def test_unbounded_triggers_do_not_prolong_a_run():
     play = Play(
         note("a", every="10s"),
         note("b", when="raft.term == 9", id="never"),
@@ -153,12 +153,12 @@ def test_what_waits_or_repeats_without_end_does_not_prolong_a_run():
         note("e", after="d + 20s", id="e"),
         note("f", after="e + 1s"),
     )
-    assert play.line.required_until() == 26 * SECOND
+    assert play.line.get_required_end_time() == 26 * SECOND
     play.run(25.5)
-    assert play.line.required_until() == 26 * SECOND
+    assert play.line.get_required_end_time() == 26 * SECOND
     play.run(26)
-    assert play.line.required_until() == 26 * SECOND
-    assert [failure.event.note.text for failure in play.line.unfired()] == ["b", "c"]
+    assert play.line.get_required_end_time() == 26 * SECOND
+    assert [failure.event.note.text for failure in play.line.find_unfired_events()] == ["b", "c"]
 
 
 @given(st.lists(st.integers(0, 5), min_size=1, max_size=12))
@@ -172,4 +172,4 @@ def test_firing_order_is_time_then_file(seconds):
 def test_a_long_chain_prolongs_a_run_to_its_end():
     links = [note("x", after=f"e{number} + 1s", id=f"e{number + 1}") for number in range(1_500)]
     play = Play(*links, note("x", at="1s", id="e0"))
-    assert play.line.required_until() == 1_501 * SECOND
+    assert play.line.get_required_end_time() == 1_501 * SECOND

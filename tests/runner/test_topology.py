@@ -15,7 +15,7 @@ from simswarm.report.viewer.links import FaultyLinks
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 
 RACKS = "racks: {r1: [m1, w1], r2: [m2], r3: [m3]}"
 TO_CORE = "{from: core, to: [r1, r2, r3], latency: 1ms, bandwidth: 8mbit}"
@@ -92,7 +92,7 @@ def test_story_and_page_say_which_nodes_a_switch_separates():
     run = simswarm.run(scenario(STAR, "crash: core"))
     assert [line.text for line in Story().tell(run.records)][1:] == [
         "the switch core loses power",
-        "no route is left between: m1 w1 | m2 | m3",
+        "no route remains between these groups: m1 w1 | m2 | m3",
     ]
     links = FaultyLinks()
     links.on_record(next(record for record in run.records if record.kind == "network.routes"))
@@ -113,7 +113,7 @@ def test_requests_feel_the_latency_and_bandwidth_of_their_route():
 
 def test_a_fault_on_a_link_that_does_not_exist_says_so():
     run = simswarm.run(scenario(DOUBLE, "link: {from: core, to: spare, loss: 1%}"))
-    assert run.result["warnings"] == ["line 4: no link leads from core to spare"]
+    assert run.result["warnings"] == ["line 4: there is no link from core to spare"]
 
 
 def test_random_faults_allow_for_those_of_racks_and_switches():
@@ -146,16 +146,19 @@ def test_check_names_single_points_of_failure(text, parts):
 @pytest.mark.parametrize(
     ("topology", "message"),
     [
-        ("racks: {r1: [m1, m2]}", "the topology leaves out m3, w1"),
+        ("racks: {r1: [m1, m2]}", "the topology does not include m3, w1"),
         ("racks: {r1: [m9]}", "there is no node 'm9'"),
         ("racks: {r1: m1, r2: m1}", "m1 is also in the rack r2"),
-        (f"{RACKS}, switches: r1", "the name 'r1' is taken"),
-        (f"{RACKS}, switches: all", "'all' can't name a rack or switch"),
+        (f"{RACKS}, switches: r1", "the name 'r1' is already in use"),
+        (f"{RACKS}, switches: all", "'all' is not a valid rack or switch name"),
         (f"{RACKS}, switches: core", "the switch core has no link"),
-        (f"{RACKS}, links: [{{from: r1, to: r2}}]", "no links lead from m1 to m3"),
+        (f"{RACKS}, links: [{{from: r1, to: r2}}]", "no network path from m1 to m3"),
         (f"{RACKS}, links: [{{from: r1, to: x}}]", "there is no rack, switch or node 'x'"),
-        (f"{RACKS}, links: [{{from: m1, to: r2}}]", "m1 is in the rack r1"),
-        (f"{RACKS}, links: [{{from: r1, to: [r2, r2]}}]", "r1 and r2 are linked already"),
+        (
+            f"{RACKS}, links: [{{from: m1, to: r2}}]",
+            "m1 can't have its own link: it is in the rack r1",
+        ),
+        (f"{RACKS}, links: [{{from: r1, to: [r2, r2]}}]", "r1 and r2 are already linked"),
         ("links: [{from: m1, to: m2}]", "m1 can't be linked to m2"),
     ],
 )
@@ -164,14 +167,14 @@ def test_a_wrong_topology_is_refused(topology, message):
     assert found == [("E131", 3, message)]
 
 
-def test_a_switch_can_not_be_drained():
+def test_a_switch_cannot_be_drained():
     (problem,) = check(scenario(DOUBLE, "drain: core"))
-    assert problem.message == "the switch 'core' is no node"
+    assert problem.message == "the switch 'core' is not a node"
 
 
 def test_a_topology_survives_the_lock_file():
     loaded = load_scenario(scenario(DOUBLE, "crash: core"))
-    assert load_scenario(lock(loaded)) == loaded
+    assert load_scenario(format_locked_scenario(loaded)) == loaded
 
 
 def test_a_file_and_its_bundle_are_plotted_alike(tmp_path):

@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as cli
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.state.requests import RequestLog
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.worlds.sim.traffic.tcp import tables_of
+from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 
 SCENARIO = """
 simswarm: 1
@@ -34,7 +34,11 @@ def run(more: str = "", seed: int = 1, **settings: Any) -> Run:
 def failures(run: Run, start: float) -> list[dict[str, Any]]:
     """Return the failed requests that were sent from this second on."""
     records = run.trace.records("request.failed")
-    return [dict(one.fields) for one in records if one.t / SECOND - one.get("duration") >= start]
+    return [
+        dict(record.fields)
+        for record in records
+        if record.t / SECOND - record.get("duration") >= start
+    ]
 
 
 @pytest.mark.parametrize("via", ["ingress", "vip", "dnsrr"])
@@ -88,7 +92,7 @@ until: 10s
 
 def test_a_selector_sends_requests_to_each_service_in_turn():
     done = run(LABELLED, **{"traffic.0.balancer": "dns"})
-    assert {one["service"] for one in failures(done, 6)} == {"back"}
+    assert {failure["service"] for failure in failures(done, 6)} == {"back"}
     assert done.result["traffic"][0]["answered_by"].keys() == {"web"}
 
 
@@ -201,7 +205,7 @@ events: [{at: 10s, crash: [w1, w2]}]
 until: 15s
 """
     )
-    assert {one["error"] for one in failures(done, 10.1)} == {
+    assert {failure["error"] for failure in failures(done, 10.1)} == {
         "no node is up where the request could enter"
     }
 
@@ -212,7 +216,7 @@ def judged(availability: str, more: str = "") -> dict[str, Any]:
     return expectation
 
 
-def test_latency_is_judged_over_the_whole_window():
+def test_latency_is_evaluated_over_the_whole_window():
     during = "during: 10s..end"
     assert judged(f"service: web, latency: {{p99: 20ms}}, {during}")["verdict"] == "pass"
     slow = judged(f"service: web, latency: {{p50: 100us}}, {during}")
@@ -254,7 +258,7 @@ def test_latencies_are_sorted_once(monkeypatch):
 def test_requests_time_out_on_a_link_that_is_not_cut(fault):
     link = f"events: [{{at: 8s, link: {{{fault}, only: overlay}}, for: 2s}}]\n"
     done = run("traffic: [{to: web, rate: 20/s, timeout: 1s, balancer: dns}]\n" + link)
-    assert {one["error"] for one in failures(done, 8)} == {"timed out"}
+    assert {failure["error"] for failure in failures(done, 8)} == {"timed out"}
     assert failures(done, 10) == []
 
 
@@ -282,9 +286,11 @@ until: 10s
         ("via: ingress, port: 8080", {"m1", "w1"}),
     ],
 )
-def test_a_host_port_answers_only_on_the_node_of_its_task(flow, refusing):
+def test_a_host_port_responds_only_on_the_node_of_its_task(flow, refusing):
     done = run(HOST + f"traffic: [{{to: web, rate: 10/s, balancer: perfect, {flow}}}]\n")
-    assert {one.node for one in done.trace.records("request.failed") if one.t > 5e9} == refusing
+    assert {
+        record.node for record in done.trace.records("request.failed") if record.t > 5e9
+    } == refusing
 
 
 def test_a_client_on_a_node_is_attached_to_the_network():
@@ -299,7 +305,9 @@ def test_requests_fail_while_no_service_matches_their_selector():
 traffic: [{to: labels.live!=no, rate: 10/s}]
 events: [{at: 10s, docker: service update --label-add live=no web}]
 """
-    assert {one["error"] for one in failures(run(text), 6)} == {"no service matches the selector"}
+    assert {failure["error"] for failure in failures(run(text), 6)} == {
+        "no service matches the selector"
+    }
 
 
 def test_a_rebooted_node_fetches_its_tables_at_once():
@@ -314,21 +322,21 @@ def test_a_request_waits_a_moment_for_a_missing_peer_entry(missing, errors):
     runner = ScenarioRunner(load_scenario(SCENARIO + "traffic: [{to: web, rate: 9/s, entry: w1}]"))
     runner.form()
     runner.advance(10 * SECOND)
-    tables = tables_of(runner.world.host("w1"))
+    tables = get_routing_tables(runner.world.host("w1"))
     peers = tables.overlays[tables.discovery.ingress]
     known, peers.reachable = peers.reachable, {}
     runner.advance((10 + missing) * SECOND)
     peers.reachable = known
     runner.advance(20 * SECOND)
     done = runner.finish()
-    assert {one["error"] for one in failures(done, 10)} == errors
+    assert {failure["error"] for failure in failures(done, 10)} == errors
     assert done.result["traffic"][0]["latency"]["p99"] >= 1
 
 
 CAREFUL = UPDATE.format(order="start-first", health=CHECK).replace("dnsrr", "vip")
 
 
-def test_a_careful_update_breaks_kept_connections_and_loses_no_request():
+def test_a_careful_update_breaks_persistent_connections_and_loses_no_request():
     limits = [
         {"availability": {"service": "web", key: 0, "during": "update..update + 30s"}}
         for key in ("failed_requests", "broken_connections")
@@ -337,11 +345,14 @@ def test_a_careful_update_breaks_kept_connections_and_loses_no_request():
     done = run(CAREFUL, traffic=[flow, flow | {"connections": "kept"}], expect=limits)
     new, kept = (flow["broken_connections"] for flow in done.result["traffic"])
     assert new == 0
-    assert [(one["verdict"], one["measured"]) for one in done.result["expectations"]] == [
+    assert [
+        (expectation["verdict"], expectation["measured"])
+        for expectation in done.result["expectations"]
+    ] == [
         ("pass", 0),
         ("fail", kept),
     ]
-    causes = {one.get("cause") for one in done.trace.records("connection.broken")}
+    causes = {record.get("cause") for record in done.trace.records("connection.broken")}
     assert causes == {"the container has ended"}
 
 
@@ -350,13 +361,17 @@ def test_a_careful_update_loses_requests_without_the_wait_for_gossip(monkeypatch
     faster = {"traffic.0.rate": "150/s"}
     assert failures(run(CAREFUL, **faster), 25) == []
     monkeypatch.setattr("simswarm.swarm.agent.task.GOSSIP_CONVERGENCE", 0)
-    assert "connection refused" in {one["error"] for one in failures(run(CAREFUL, **faster), 25)}
+    assert "connection refused" in {
+        failure["error"] for failure in failures(run(CAREFUL, **faster), 25)
+    }
 
 
-def test_a_kept_connection_breaks_with_its_entry_node():
+def test_a_persistent_connection_breaks_with_its_entry_node():
     flow = "traffic: [{to: web, rate: 10/s, connections: kept, entry: w1, balancer: perfect}]\n"
     done = run(flow + "events: [{at: 8s, crash: w1}]\nuntil: 10s\n")
-    assert [one.get("cause") for one in done.trace.records("connection.broken")] == ["w1 went down"]
+    assert [record.get("cause") for record in done.trace.records("connection.broken")] == [
+        "w1 went down"
+    ]
 
 
 def test_the_digest_includes_gossip_and_successful_requests():
@@ -372,14 +387,16 @@ def test_the_digest_includes_gossip_and_successful_requests():
 
 def test_a_fork_has_the_same_gossip_and_requests_until_it_begins():
     plain = run("traffic: [{to: web, rate: 50/s, timeout: 1s}]\nuntil: 15s\n")
-    fork = play(forked(plain.scenario, 10 * SECOND, ["partition: {groups: [w1], only: overlay}"]))
+    fork = play(
+        fork_scenario(plain.scenario, 10 * SECOND, ["partition: {groups: [w1], only: overlay}"])
+    )
     before = [play(one.scenario, until=10 * SECOND - 1).digest for one in (plain, fork)]
     assert before[0] == before[1]
     assert failures(fork, 10) != failures(plain, 10) == []
     assert play(load_locked(fork.lock())).digest == fork.digest != plain.digest
 
 
-def test_a_successful_request_is_explained_by_playing_the_run_again(tmp_path, capsys):
+def test_a_successful_request_is_explained_by_replaying_the_run(tmp_path, capsys):
     bundle = tmp_path / "run.swrun"
     run("traffic: [{to: web, from: w1, via: vip, rate: 10/s}]\nuntil: 10s\n").save(bundle)
     assert cli(["explain", str(bundle), "request", "80"]) == 0
@@ -423,6 +440,6 @@ def test_a_request_that_ends_late_counts_when_it_was_sent():
         "availability: {service: web, broken_connections: 0}",
     ],
 )
-def test_a_limit_on_connections_needs_kept_ones(expectation):
+def test_a_limit_on_connections_needs_persistent_ones(expectation):
     (problem,) = check(SCENARIO + f"traffic: [{{to: web, rate: 1/s}}]\nexpect: [{{{expectation}}}]")
-    assert problem.message == "'broken_connections' needs kept connections to 'web'"
+    assert problem.message == "'broken_connections' needs persistent connections to 'web'"

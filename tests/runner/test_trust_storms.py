@@ -1,10 +1,10 @@
-"""Random storms around who belongs to the swarm: new roots and tokens, machines that join, change
-their role or are removed, with crashes and cuts in between.
+"""Property-based tests of certificates and membership during crashes and partitions.
 
-Goal: no schedule leaves a node with what it must not have, or locks out one that should be in.
-Method: draw orders and faults; heal and start everything; let it rest. No invariant breaks; and if
-somebody leads in the end every node that is in touch has the certificate of its role and believes
-in the swarm's root alone.
+Roots and tokens are rotated, and machines join, change their role or are removed. No schedule may
+leave a node with privileges that it must not have, or lock out a legitimate member. Each test
+generates commands and faults, heals and starts everything, and lets the swarm settle. No invariant
+may be violated. If there is a leader in the end, every connected node must have the certificate of
+its role, and trust only the swarm's root.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def left_behind(runner: ScenarioRunner) -> list[str]:
 
 def check(seed: int, events: list[dict[str, Any]]) -> None:
     runner = played(seed, events)
-    assert [one.name for one in runner.invariants if not one.holds] == []
+    assert [invariant.name for invariant in runner.invariants if not invariant.holds] == []
     if runner.simulation.view.has_working_leader():
         assert left_behind(runner) == []
 
@@ -104,7 +104,7 @@ LONG = settings(QUICK, max_examples=40)
 @pytest.mark.slow
 @QUICK
 @DRAWN
-def test_nobody_is_locked_out_or_has_too_much(seed, events):
+def test_no_node_is_locked_out_or_overprivileged(seed, events):
     check(seed, events)
 
 
@@ -120,7 +120,7 @@ TURN = [{"at": "5s", "docker": "swarm ca --rotate"}, {"at": "20s", "demote": "m3
         ("set_trust", "w1 believes in other roots"),
     ],
 )
-def test_who_does_not_follow_its_swarm_is_seen(name, what):
+def test_a_node_that_does_not_follow_its_swarm_is_detected(name, what):
     assert left_behind(played(1, TURN)) == []
     patch = Patch()
     patch.attribute(Enrolment, name, lambda *_: None)

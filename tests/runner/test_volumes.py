@@ -1,4 +1,4 @@
-"""Cluster volumes in a whole swarm: made, brought to their tasks, moved with them, taken back."""
+"""Cluster volumes in a full swarm are created, published, moved with their tasks, and released."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_a_node_fails_and_task_and_volume_move(shop):
     assert (where(shop), published(shop)) == ([new], [f"{new} published"])
 
 
-def test_a_volume_for_one_node_moves_only_when_the_failed_node_is_given_up(shop):
+def test_a_volume_for_one_node_moves_only_when_the_failed_node_is_orphaned(shop):
     """As in Swarm: as long as the old task may still run, nobody else gets the volume."""
     create(shop)
     shop.docker(SERVICE)
@@ -97,7 +97,7 @@ def test_a_volume_for_one_node_moves_only_when_the_failed_node_is_given_up(shop)
     assert new != old
 
 
-def test_a_new_leader_goes_on_with_what_the_old_one_asked_for():
+def test_a_new_leader_continues_the_volume_requests_of_the_old_one():
     shop = Cluster(3, 0, engine="23", volume_plugins={"ebs": {"time": "3s"}})
     create(shop)
     shop.docker(SERVICE)
@@ -109,7 +109,7 @@ def test_a_new_leader_goes_on_with_what_the_old_one_asked_for():
     assert shop.violations == []
 
 
-def test_what_a_plugin_cannot_do_is_told():
+def test_plugin_failures_are_reported():
     shop = Cluster(1, 1, engine="23", volume_plugins={"ebs": {"fails": "mount"}})
     shop.docker("volume create --driver nfs --type mount other")
     create(shop)
@@ -135,7 +135,7 @@ events:
 """
 
 
-def test_a_task_whose_node_is_letting_go_of_its_volume_waits_in_vain_and_that_is_explained():
+def test_a_task_whose_node_is_releasing_its_volume_stays_pending_with_an_explanation():
     """As in Swarm: the volume has a publication there, so nobody asks for another."""
     scenario = load_scenario(WAITING, runnable=True)
     found = explain_task(scenario, "new.1", 50 * SECOND)
@@ -149,7 +149,7 @@ def test_a_swarm_with_volumes_runs_alike_again():
     assert first == second
 
 
-def test_before_docker_23_there_are_none():
+def test_cluster_volumes_do_not_exist_before_docker_23():
     shop = Cluster(1, 0, engine="20.10")
     with pytest.raises(CommandFailed, match="need Docker Engine 23"):
         create(shop)

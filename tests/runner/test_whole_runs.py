@@ -1,4 +1,4 @@
-"""Whole runs: the shipped scenarios hold, and every run is the same run again."""
+"""End-to-end runs: the shipped scenarios pass, and every run is reproducible."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import re
 import pytest
 
 import simswarm
-from simswarm.runner.fork import forked
-from simswarm.runner.results.run import locked
+from simswarm.runner.fork import fork_scenario
+from simswarm.runner.results.run import lock_scenario
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 
-SHIPPED = shipped_scenarios()
+SHIPPED = list_shipped_scenarios()
 SMALL = """\
 simswarm: 1
 name: small
@@ -23,7 +23,16 @@ stack: {services: {web: {image: nginx, deploy: {replicas: 3}}}}
 """
 
 
-RESULT = {"simswarm", "engine", "scenario", "seed", "digest", "trace_digest", "warnings", "model"}
+RESULT = {
+    "simswarm",
+    "model_version",
+    "scenario",
+    "seed",
+    "digest",
+    "trace_digest",
+    "warnings",
+    "model",
+}
 RESULT |= {"verdict", "simulated_seconds", "events", "marks", "expectations", "invariants"}
 RESULT |= {"nodes", "services", "raft", "timing", "bundle"}
 EXPECTATION = {"name", "kind", "verdict", "at", "measured", "margin", "message", "line"}
@@ -39,7 +48,7 @@ def small(*lines: str, **fields):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
-def test_a_shipped_scenario_holds_and_names_no_unknown(name):
+def test_a_shipped_scenario_passes_and_names_nothing_unknown(name):
     run = simswarm.run(name)
     failed = [(outcome.name, outcome.message) for outcome in run.expectations]
     assert run.verdict == "pass", failed
@@ -76,7 +85,7 @@ def test_the_trace_level_changes_neither_digest():
 )
 def test_a_locked_scenario_is_the_same_run(name):
     run = simswarm.run(name, seed=3)
-    again = simswarm.run(locked(run.scenario, run.seed, run.until, run.resolved))
+    again = simswarm.run(lock_scenario(run.scenario, run.seed, run.until, run.resolved))
     assert again.digest == run.digest
     assert again.result["trace_digest"] == run.result["trace_digest"]
     assert again.verdict == run.verdict
@@ -86,14 +95,14 @@ def test_a_locked_scenario_is_the_same_run(name):
 @pytest.mark.parametrize("at", [0.5, 20.2, 33.3, 70.0])
 def test_a_fork_without_an_event_is_the_same_run(at):
     scenario = load_scenario(SHIPPED["leader-crash"])
-    same = forked(scenario, round(at * SECOND), [])
+    same = fork_scenario(scenario, round(at * SECOND), [])
     assert simswarm.run(same).digest == simswarm.run(scenario).digest
 
 
 def test_a_fork_is_the_same_run_up_to_its_event():
     scenario = load_scenario(SHIPPED["leader-crash"])
     run = simswarm.run(scenario)
-    other = simswarm.run(forked(scenario, 25 * SECOND, ["crash: w2"]))
+    other = simswarm.run(fork_scenario(scenario, 25 * SECOND, ["crash: w2"]))
     before = [[r.line() for r in one.records if r.t < 25 * SECOND] for one in (run, other)]
     assert before[0] == before[1]
     assert other.result["marks"]["fork"] == 25.0
@@ -101,7 +110,7 @@ def test_a_fork_is_the_same_run_up_to_its_event():
     assert "w2 is still down at the end" in other.result["warnings"]
 
 
-def test_playing_in_slices_is_the_same_run():
+def test_running_in_slices_is_the_same_run():
     scenario = small("until: 40s", "events: [{at: 10s, crash: m1, for: 20s}]")
     whole = simswarm.run(scenario)
     runner = ScenarioRunner(scenario)
@@ -142,7 +151,7 @@ def test_a_run_that_never_converges_ends_a_minute_after_the_last_event():
     assert run.result["simulated_seconds"] == 70.0
 
 
-def test_until_ends_a_run_and_leaves_open_what_was_not_over():
+def test_until_ends_a_run_and_leaves_unfinished_expectations_undecided():
     events = "events: [{id: crash, at: 10s, crash: workers}]"
     expect = "expect: [{converged: {after: crash, within: 60s}}, {always: 'time >= 0.0'}]"
     scenario = small(events, expect, **{"stack.services.web.deploy.replicas": 5})
@@ -157,7 +166,7 @@ def test_an_event_at_the_last_instant_still_fires():
     assert run.result["marks"] == {"last": 20.0}
 
 
-def test_what_never_fires_is_reported_and_leaves_its_expectations_undecided():
+def test_an_event_that_never_fires_is_reported_and_leaves_its_expectations_undecided():
     run = simswarm.run(
         small(
             "events: [{id: late, when: services.web.running == 99, crash: m1}]",
@@ -181,7 +190,7 @@ def test_when_fires_on_the_committed_state_and_only_once():
     assert run.result["services"]["web"]["replicas"] == 5
 
 
-def test_a_condition_on_time_is_looked_at_although_nothing_changes():
+def test_a_condition_on_time_is_checked_although_nothing_changes():
     run = simswarm.run(small("until: 30s", "events: [{id: go, when: time > 20.5, note: now}]"))
     assert run.result["marks"] == {"go": 21.0}
 
@@ -251,7 +260,7 @@ def test_a_repeated_command_ends_when_an_unanswered_attempt_took_effect():
     assert set(run.result["services"]) == {"web"}
 
 
-def test_a_command_at_a_worker_or_a_dead_node_gets_dockers_answer():
+def test_a_command_at_a_worker_or_a_dead_node_gets_dockers_response():
     run = simswarm.run(
         small(
             "events:",
@@ -272,7 +281,7 @@ def test_random_targets_are_drawn_from_the_seed_recorded_and_locked():
     hit = {seed: r.trace.records("event")[0].get("targets") for seed, r in drawn.items()}
     assert len(set(hit.values())) > 1
     assert all(len(nodes) == 2 for nodes in hit.values())
-    text = locked(scenario, 1, None, drawn[1].resolved)
+    text = lock_scenario(scenario, 1, None, drawn[1].resolved)
     assert "random" not in text
     assert simswarm.run(text).digest == drawn[1].digest
 
@@ -300,15 +309,15 @@ def test_faults_are_undone_after_their_time():
     assert not any("still" in warning for warning in run.result["warnings"])
 
 
-def test_what_is_never_undone_is_said():
+def test_a_fault_that_is_never_undone_is_reported():
     run = simswarm.run(
         small("until: 30s", "events: [{at: 5s, pause: w1}, {id: cut, at: 6s, partition: [[m2]]}]")
     )
     assert "w1 is still paused at the end" in run.result["warnings"]
-    assert "network faults of event 'cut' are still in force at the end" in run.result["warnings"]
+    assert "network faults of event 'cut' are still active at the end" in run.result["warnings"]
 
 
-def test_restarting_what_is_up_does_nothing_and_says_so():
+def test_restarting_a_running_node_does_nothing_and_is_reported():
     run = simswarm.run(small("events: [{at: 5s, restart: w1}]"))
     assert run.trace.records("process.restart") == []
     assert run.result["warnings"] == ["line 5: w1 is up: restart does nothing"]
@@ -326,7 +335,7 @@ def test_an_image_that_no_service_runs_gets_a_note(images, changes, unused):
     update = "{at: 2s, docker: 'service update --image nginx:2 web'}"
     events = f"events: [{{at: 1s, image: {{{changes}}}}}, {update}]"
     run = simswarm.run(small(f"images: {{'nginx:latest': {{}}, {images}}}", events, "until: 4s"))
-    (note,) = [one for one in run.result["warnings"] if "image" in one]
+    (note,) = [warning for warning in run.result["warnings"] if "image" in warning]
     assert note.startswith(f"no service runs the image '{unused}', so its entry has no effect: ")
 
 
@@ -364,7 +373,7 @@ def test_the_result_has_every_field_of_its_contract():
     result = simswarm.run("leader-crash").result
     assert set(result) >= RESULT
     assert re.fullmatch(r"sha256:[0-9a-f]{64}", result["digest"])
-    assert set(result["model"]) == {"card", "engine", "not_modelled", "guessed_inputs"}
+    assert set(result["model"]) == {"card", "engine", "not_modelled", "assumptions"}
     assert all(set(entry) >= EXPECTATION for entry in result["expectations"])
     assert set(result["nodes"]["m1"]) >= NODE
     web = result["services"]["web"]
@@ -386,7 +395,7 @@ def test_a_manager_without_its_disk_stays_away():
             "  - {at: 31s, crash: {target: w1, lose: disk}, for: 10s}",
         )
     )
-    reason = "m3 can't come back: a manager that has lost its disk must join again"
+    reason = "m3 can't restart: a manager that has lost its disk must rejoin the swarm"
     assert run.result["warnings"][:2] == [f"line 6: {reason}", f"line 7: {reason}"]
     assert not run.result["nodes"]["m3"]["up"]
     assert run.result["nodes"]["w1"]["status"] == "ready"

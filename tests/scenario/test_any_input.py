@@ -1,7 +1,8 @@
-"""Whatever a file holds, reading it ends in a scenario or in problems, never in a traceback.
+"""Loading any file gives a scenario or a list of problems, never a traceback.
 
-Valid files are cut, doubled and spoilt as texts; their data are spoilt as trees, so that wrong
-values get past YAML; and there are random bytes. What still loads must survive being locked.
+The inputs are valid files with truncated, duplicated or corrupted text; valid files with corrupted
+data trees, so that wrong values get past the YAML parser; and random bytes. Every scenario that
+still loads must survive locking.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from hypothesis import strategies as st
 from simswarm.files.problems import ScenarioErrors
 from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.codes import CODES
 from tests.scenario.places import EVERYTHING, EXAMPLES, ROOT
@@ -71,7 +72,7 @@ def judge(text: str) -> None:
     is_wrong = isinstance(loaded, ScenarioErrors)
     assert is_wrong == any(problem.is_error for problem in problems)
     if isinstance(loaded, Scenario):
-        assert load_scenario(lock(loaded)) == loaded
+        assert load_scenario(format_locked_scenario(loaded)) == loaded
 
 
 @pytest.mark.slow
@@ -82,12 +83,12 @@ def judge(text: str) -> None:
 @example("{" * 800)
 @example("- " * 800)
 @example("!!python/object/apply:os.system [x]\n")
-def test_any_text_is_judged(text):
+def test_any_text_loads_or_is_refused(text):
     judge(text)
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_are_judged(tmp_path_factory, content):
+def test_any_bytes_load_or_are_refused(tmp_path_factory, content):
     path = tmp_path_factory.mktemp("bytes") / "file.yaml"
     path.write_bytes(content)
     assert all(problem.code in CODES for problem in check(path))
@@ -96,7 +97,7 @@ def test_any_bytes_are_judged(tmp_path_factory, content):
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.data())
-def test_spoilt_texts_are_judged(data):
+def test_corrupted_texts_load_or_are_refused(data):
     text = data.draw(st.sampled_from(GOOD + BAD)).replace("./docker-stack.yml", "{services: {}}")
     for _ in range(data.draw(st.integers(1, 4))):
         start = data.draw(st.integers(0, len(text)))
@@ -138,12 +139,12 @@ def as_text(tree: Any) -> str:
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(spoilt_trees())
-def test_spoilt_trees_are_judged(tree):
+def test_corrupted_trees_load_or_are_refused(tree):
     judge(as_text(tree))
 
 
 @pytest.mark.soak
 @settings(max_examples=1000, deadline=None)
 @given(spoilt_trees())
-def test_many_spoilt_trees_are_judged(tree):
+def test_many_corrupted_trees_load_or_are_refused(tree):
     judge(as_text(tree))

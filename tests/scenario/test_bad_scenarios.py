@@ -1,4 +1,4 @@
-"""Forty and more wrong files, each judged on exact code, line, column and hint.
+"""Invalid scenario files get exactly the expected code, line, column and hint.
 
 A file states what is expected in comments at its top:
 
@@ -17,7 +17,7 @@ import pytest
 
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.text.codes import CODES, explain
+from simswarm.scenario.text.codes import CODES, explain_code
 
 FOLDER = Path(__file__).resolve().parents[1] / "data" / "bad-scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
@@ -42,12 +42,12 @@ def seen(problems: list[Problem], path: Path) -> list[tuple[str, str, str]]:
     return sorted(rows)
 
 
-def test_there_are_forty_of_them():
+def test_there_are_at_least_forty_bad_scenarios():
     assert len(FILES) >= 40
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_every_problem_is_found_at_its_place_with_its_hint(path):
+def test_every_problem_is_found_at_its_location_with_its_hint(path):
     assert expected(path, "expect"), "states nothing"
     assert seen(check(path), path) == expected(path, "expect")
 
@@ -64,7 +64,7 @@ def test_a_file_with_an_error_does_not_load_and_one_with_warnings_does(path):
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_what_cannot_be_run_yet_loads_but_does_not_run(path):
+def test_an_unsupported_scenario_loads_but_does_not_run(path):
     wanted = expected(path, "expect-run")
     if not wanted:
         return
@@ -87,11 +87,11 @@ def test_every_code_is_covered_and_no_other_is_used():
 
 def test_every_code_is_explained():
     for code in CODES:
-        text = explain(code)
+        text = explain_code(code)
         assert text is not None
         assert text.endswith(".")
-    assert explain("e101") == explain("E101")
-    assert explain("E999") is None
+    assert explain_code("e101") == explain_code("E101")
+    assert explain_code("E999") is None
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)

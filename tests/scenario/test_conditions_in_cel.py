@@ -1,4 +1,4 @@
-"""Conditions: what exists is compared, what doesn't makes a comparison false, and only it."""
+"""CEL conditions: a missing value makes only its own comparison false."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic_core import PydanticCustomError
 
-from simswarm.scenario.grammar.cel import Condition, condition
+from simswarm.scenario.grammar.cel import Condition, parse_condition
 
 SNAPSHOT = {
     "services": {
@@ -152,9 +152,9 @@ def test_a_condition_is_a_value():
         (7, "E140", None),
     ],
 )
-def test_what_is_no_condition_is_refused_at_its_place(source, code, offset):
+def test_an_invalid_condition_is_refused_with_its_location(source, code, offset):
     with pytest.raises(PydanticCustomError) as raised:
-        condition(source)
+        parse_condition(source)
     assert raised.value.type == code
     assert (raised.value.context or {}).get("offset") == offset
 
@@ -168,7 +168,7 @@ def test_what_is_no_condition_is_refused_at_its_place(source, code, offset):
         ("nope(time) > 1", "E141"),
     ],
 )
-def test_what_can_never_be_true_or_false_is_refused(source, code):
+def test_a_non_boolean_condition_is_refused(source, code):
     with pytest.raises(PydanticCustomError) as raised:
         Condition(source).check(SNAPSHOT)
     assert raised.value.type == code

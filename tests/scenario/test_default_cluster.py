@@ -6,10 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.runner import play
-from simswarm.scenario.loading.load import check, load_changed, load_locked, load_scenario
-from simswarm.scenario.loading.write import as_file, lock, written
+from simswarm.scenario.loading.load import (
+    check,
+    load_locked,
+    load_locked_with_overrides,
+    load_scenario,
+)
+from simswarm.scenario.loading.write import (
+    format_locked_scenario,
+    format_scenario,
+    format_scenario_data,
+)
 from simswarm.swarm.base.time import SECOND
 
 HOST_PORT = {"ports": [{"target": 80, "published": 80, "mode": "host"}]}
@@ -28,7 +37,7 @@ def gpus(count, kind="gpu"):
 
 def scenario_text(*services, **keys):
     named = {f"s{number}": content for number, content in enumerate(services)}
-    return as_file({"simswarm": 1, "stack": {"services": named}, **keys})
+    return format_scenario_data({"simswarm": 1, "stack": {"services": named}, **keys})
 
 
 def capacity(scenario):
@@ -108,7 +117,11 @@ def test_a_global_service_adds_no_managers_for_its_host_port():
 @pytest.mark.parametrize("cluster", [{}, {"managers": 3, "workers": 3}])
 def test_a_written_cluster_never_grows(cluster):
     scenario = load_scenario(scenario_text(service(replicas=7, per_node=1), cluster=cluster))
-    for copy in (scenario, load_locked(lock(scenario)), load_locked(written(scenario))):
+    for copy in (
+        scenario,
+        load_locked(format_locked_scenario(scenario)),
+        load_locked(format_scenario(scenario)),
+    ):
         assert (capacity(copy), copy.assumed) == (DEFAULT, ())
 
 
@@ -121,8 +134,12 @@ def test_events_do_not_enlarge_the_cluster():
 def test_replays_and_forks_keep_the_cluster_and_can_name_its_nodes():
     events, sweep = [{"at": "1s", "crash": "w7"}], {"grid": {REPLICAS: [7, 8]}}
     scenario = load_scenario(scenario_text(LARGE, events=events, sweep=sweep))
-    fork = forked(scenario, SECOND, ["scale: {s0: 20}", "crash: w6"])
-    for copy in (fork, load_locked(lock(scenario)), load_locked(written(scenario))):
+    fork = fork_scenario(scenario, SECOND, ["scale: {s0: 20}", "crash: w6"])
+    for copy in (
+        fork,
+        load_locked(format_locked_scenario(scenario)),
+        load_locked(format_scenario(scenario)),
+    ):
         assert (copy.cluster, copy.assumed) == (scenario.cluster, scenario.assumed)
 
 
@@ -139,6 +156,6 @@ def test_replays_and_forks_keep_the_cluster_and_can_name_its_nodes():
 def test_settings_and_grids_replace_only_what_they_name(content, settings, expected):
     text = scenario_text(content)
     direct = load_scenario(text, settings)
-    cell = load_changed(lock(load_scenario(text)), settings, Path())
-    reseeded = load_changed(lock(direct), {"seed": 2}, Path())
+    cell = load_locked_with_overrides(format_locked_scenario(load_scenario(text)), settings, Path())
+    reseeded = load_locked_with_overrides(format_locked_scenario(direct), {"seed": 2}, Path())
     assert [capacity(scenario) for scenario in (direct, cell, reseeded)] == [expected] * 3

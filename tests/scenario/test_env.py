@@ -1,4 +1,4 @@
-"""Variables of stack files: where they come from, and what bundles keep of secrets."""
+"""Variables of stack files: their sources, and the redaction of secrets in bundles."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import pytest
 
 import simswarm
 from simswarm.files.problems import ScenarioErrors
-from simswarm.scenario.loading.load import check, load_locked, load_scenario, read
+from simswarm.scenario.loading.load import check, load_locked, load_scenario, read_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
-from simswarm.scenario.loading.write import lock
-from simswarm.scenario.model.environment import BadLine, is_secret, parse_env_file
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.scenario.model.environment import EnvFileSyntaxError, is_secret, parse_env_file
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import Unsupported
 
@@ -58,10 +58,12 @@ def test_a_locked_run_is_the_same_run_and_holds_no_secret():
 
 
 def test_live_runs_use_the_value_of_a_secret_and_lock_its_fingerprint():
-    reading, _ = read(f"simswarm: 1\nenv: {{DB_PASSWORD: hunter2}}{STACK}", {}, keep_secrets=True)
+    reading, _ = read_scenario(
+        f"simswarm: 1\nenv: {{DB_PASSWORD: hunter2}}{STACK}", {}, keep_secrets=True
+    )
     assert reading is not None
     assert reading.scenario.services[0].task.container.env == ("DB=hunter2",)
-    assert "hunter2" not in lock(reading.scenario)
+    assert "hunter2" not in format_locked_scenario(reading.scenario)
 
 
 @pytest.mark.parametrize(("is_live", "password"), [(False, b"f52fbd"), (True, b"hunter2")])
@@ -71,10 +73,10 @@ def test_no_password_in_the_env_file_of_a_command_is_locked(tmp_path, is_live, p
     scenario.write_text(
         "simswarm: 1\nevents: [{at: 0s, docker: service create --name a --env-file .env a:1}]\n"
     )
-    reading, _ = read(scenario, {}, keep_secrets=is_live)
+    reading, _ = read_scenario(scenario, {}, keep_secrets=is_live)
     assert reading is not None
     assert reading.scenario.events[0].docker.payload.data.endswith(b"=%b\n" % password)
-    (again,) = load_locked(lock(reading.scenario)).events
+    (again,) = load_locked(format_locked_scenario(reading.scenario)).events
     assert again.docker.payload.data == b"MODE=prod\nDB_PASSWORD=f52fbd\n"
 
 
@@ -84,12 +86,14 @@ def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
     scenario.write_text(
         "simswarm: 1\nstack: {services: {web: {image: 'x:1', env_file: web.env}}}\n"
     )
-    reading, _ = read(scenario, {}, keep_secrets=True)
+    reading, _ = read_scenario(scenario, {}, keep_secrets=True)
     assert reading is not None
     assert reading.scenario.services[0].task.container.env == ("DB_PASSWORD=hunter2",)
-    (again,) = load_locked(lock(reading.scenario)).services
+    (again,) = load_locked(format_locked_scenario(reading.scenario)).services
     assert again.task.container.env == ("DB_PASSWORD=f52fbd",)
-    assert lock(reading.scenario) == lock(load_scenario(scenario))
+    assert format_locked_scenario(reading.scenario) == format_locked_scenario(
+        load_scenario(scenario)
+    )
 
 
 @pytest.mark.parametrize(
@@ -97,13 +101,13 @@ def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
     [
         ("env_file: none.env", "E002", "there is no file none.env"),
         ("env_file: 3", "E002", "there is no file 3"),
-        ("env_file: {a: 1}", "E103", "expected text, found a mapping"),
-        ("env: {TAG: [1]}", "E103", "the value of a variable is a text, not a list"),
-        ("env: {TAG: }", "E103", "the value of a variable is a text, not nothing"),
+        ("env_file: {a: 1}", "E103", "expected a string, found a mapping"),
+        ("env: {TAG: [1]}", "E103", "the value of a variable must be a string, not a list"),
+        ("env: {TAG: }", "E103", "the value of a variable must be a string, not nothing"),
         ("env: [TAG=1]", "E103", "expected"),
     ],
 )
-def test_wrong_variables_are_errors_at_their_place(given, code, text):
+def test_wrong_variables_are_errors_at_their_location(given, code, text):
     with pytest.raises(ScenarioErrors) as error:
         load_scenario(f"simswarm: 1\n{given}{STACK}")
     (problem,) = (one for one in error.value.problems if one.is_error)
@@ -147,11 +151,13 @@ def test_a_value_that_swarm_acts_on_is_not_hidden(tmp_path, name, value, service
     plain = load_scenario(file)
     file.write_text(scenario_with(name, value, service, rest))
     found = load_scenario(file)
-    assert found.services == plain.services == load_locked(lock(found)).services
-    assert any(f"the value of {name} will be in the run's bundle" in one for one in found.warnings)
+    assert found.services == plain.services == load_locked(format_locked_scenario(found)).services
+    assert any(
+        f"the value of {name} will be in the run's bundle" in warning for warning in found.warnings
+    )
 
 
-def test_the_shells_folder_is_no_password(tmp_path):
+def test_the_shells_directory_is_no_password(tmp_path):
     stack = tmp_path / "stack.yml"
     stack.write_text('version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${PWD}/a:/a"]}}')
     assert check(stack, {"env.PWD": "/srv/shop"}) == []
@@ -183,7 +189,7 @@ def test_a_stack_file_alone_gets_the_paths_that_look_like_secrets(tmp_path):
 )
 def test_a_secret_that_is_only_handed_on_is_hidden_whatever_its_shape(value, service, rest):
     found = load_scenario(scenario_with("API_KEY", value, service, rest))
-    assert value not in lock(found) + repr(found.services)
+    assert value not in format_locked_scenario(found) + repr(found.services)
 
 
 @pytest.mark.parametrize("environment", ["{A: '$V'}", "[DB_PASSWORD]", "{DB_PASSWORD: null}"])
@@ -191,7 +197,7 @@ def test_a_password_stays_hidden_if_it_also_makes_a_name(environment):
     service = f"{X}environment: {environment}, hostname: 'h$V'"
     text = scenario_with("DB_PASSWORD", "hunter2", service)
     found = load_scenario(text)
-    assert "hunter2" not in lock(found) + repr(found.services)
+    assert "hunter2" not in format_locked_scenario(found) + repr(found.services)
     note = "DB_PASSWORD is a password, so services.web.hostname gets only its fingerprint"
     assert note in found.warnings
 
@@ -207,10 +213,10 @@ def test_a_password_that_is_also_a_number_is_explained():
 )
 def test_hiding_a_secret_does_not_make_docker_accept_it(value, part):
     (problem,) = (one for one in check(scenario_with("TOKEN", value, X + part)) if one.is_error)
-    assert problem.message == "docker refuses this with the value of TOKEN"
+    assert problem.message == "docker refuses this setting because of the value of TOKEN"
 
 
-def test_a_stack_that_is_typed_later_is_told_that_a_value_was_hidden():
+def test_a_stack_deployed_later_gets_a_hint_that_a_value_was_hidden():
     scenario = load_scenario("simswarm: 1\nenv: {KEYS: /keys}")
     stack = 'version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${KEYS}:/a"]}}'
     with pytest.raises(Unsupported, match="volumes needs the value of KEYS, which was hidden"):
@@ -249,7 +255,7 @@ H=last"""
         "G": "two\nlines",
         "H": "last",
     }
-    with pytest.raises(BadLine, match="line 2 is not NAME=value"):
+    with pytest.raises(EnvFileSyntaxError, match="line 2 is not NAME=value"):
         parse_env_file("A=1\nB\n")
 
 
@@ -284,5 +290,5 @@ def test_the_client_decides_on_the_rules_of_stack_files():
     assert web("cluster: {client: 28}")[0] == "nginx:1"
     with pytest.raises(ScenarioErrors, match="unsupported Compose file version"):
         web("cluster: {client: 20.10}")
-    with pytest.raises(ScenarioErrors, match="'new' is no version of docker"):
+    with pytest.raises(ScenarioErrors, match="'new' is not a Docker version"):
         web("cluster: {client: new}")

@@ -12,7 +12,7 @@ from simswarm.scenario.grammar.durations import Fixed, Uniform
 from simswarm.scenario.grammar.moments import AfterEvent, At, AtEnd, Between, Finally, Throughout
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.loading.schema import json_schema
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import actions, expect
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND
@@ -28,36 +28,36 @@ ALL = [*FILES, EVERYTHING]
 
 
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
-def test_it_loads_and_checks_without_an_error(path):
+def test_an_example_loads_and_checks_without_an_error(path):
     assert load_scenario(path).name == path.stem
     assert [problem for problem in check(path) if problem.is_error] == []
 
 
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
-def test_its_lock_reads_back_as_the_same_scenario_without_other_files(path, tmp_path):
+def test_the_lock_of_an_example_reads_back_without_other_files(path, tmp_path):
     scenario = load_scenario(path)
     locked = tmp_path / "locked.yaml"
-    locked.write_text(lock(scenario))
+    locked.write_text(format_locked_scenario(scenario))
     again = load_scenario(locked)
     assert again == scenario
     assert again.services == scenario.services
-    assert lock(again) == lock(scenario)
+    assert format_locked_scenario(again) == format_locked_scenario(scenario)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
-def test_it_and_its_lock_fit_the_json_schema(path):
+def test_an_example_and_its_lock_match_the_json_schema(path):
     validator = jsonschema.Draft202012Validator(json_schema())
-    for text in (path.read_text(), lock(load_scenario(path))):
+    for text in (path.read_text(), format_locked_scenario(load_scenario(path))):
         assert list(validator.iter_errors(Document(text, "file").data)) == []
 
 
-def test_all_can_be_run():
+def test_all_examples_can_be_run():
     assert len(FILES) == 7
     assert not [one for path in FILES for one in check(path) if one.code.startswith("W3")]
 
 
-def test_leader_crash_means_what_it_says():
+def test_leader_crash_loads_with_its_intended_meaning():
     scenario = load_scenario(EXAMPLES / "leader-crash.yaml")
     deploy, crash, back = scenario.events
     assert deploy.trigger == At(20 * SECOND)
@@ -94,12 +94,12 @@ def test_the_stack_of_leader_crash_becomes_services():
     assert web.task.container.health.test[0] == "CMD"
     assert web.endpoint is not None
     assert [(port.published, port.target) for port in web.endpoint.ports] == [(80, 8080)]
-    assert [one.target for one in api.task.networks] == ["back", "front"]
+    assert [network.target for network in api.task.networks] == ["back", "front"]
     assert db.task.placement.constraints == ("node.labels.disk == ssd",)
     assert db.task.container.mounts[0].source == "db"
 
 
-def test_noisy_network_means_what_it_says():
+def test_noisy_network_loads_with_its_intended_meaning():
     scenario = load_scenario(EXAMPLES / "noisy-network.yaml")
     noise, lost = scenario.events
     assert isinstance(noise.action, actions.LinkFault)
@@ -120,7 +120,7 @@ def test_noisy_network_means_what_it_says():
     assert calm.after == AfterEvent("nemesis")
 
 
-def test_rolling_update_means_what_it_says():
+def test_rolling_update_loads_with_its_intended_meaning():
     scenario = load_scenario(EXAMPLES / "rolling-update.yaml")
     assert scenario.images["shop/web:3"].healthy == "never"
     assert scenario.image("no/such:1") == ImageBehaviour()

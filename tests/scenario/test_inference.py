@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.guesses import Guess
-from simswarm.scenario.inference import infer
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_data, load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 
 WEB = {"image": "web:1", "ports": ["80:80"]}
@@ -30,12 +30,14 @@ def flow(to: str, **keys: Any) -> list[dict[str, Any]]:
 
 
 def calls(scenario: Scenario) -> dict[str, list[str]]:
-    applications = infer(scenario).applications.items()
+    applications = infer_applications(scenario).applications.items()
     return {name: [call.to for call in one.calls] for name, one in applications if one.calls}
 
 
-def guessed(scenario: Scenario) -> dict[str, str]:
-    return {guess.key: guess.value for guess in infer(scenario).guesses}
+def assumed(scenario: Scenario) -> dict[str, str]:
+    return {
+        assumption.key: assumption.value for assumption in infer_applications(scenario).assumptions
+    }
 
 
 @pytest.mark.parametrize(
@@ -122,8 +124,8 @@ def test_a_call_keeps_the_name_that_the_container_uses() -> None:
 
 def test_the_evidence_holds_no_password() -> None:
     web = WEB | {"environment": {"URL": "postgres://app:hunter2@db:5432/shop?key=hunter2"}}
-    assert infer(scenario_of({"web": web, "db": DB})).guesses == (
-        Guess("applications.web.calls", "[db]", "URL=postgres://db:5432"),
+    assert infer_applications(scenario_of({"web": web, "db": DB})).assumptions == (
+        Assumption("applications.web.calls", "[db]", "URL=postgres://db:5432"),
     )
 
 
@@ -134,7 +136,9 @@ def test_a_host_in_a_file_of_variables_is_found_by_its_fingerprint(tmp_path: Pat
         "stack: {services: {web: {image: w, env_file: web.env}, db: {image: d}}}\n"
     )
     scenario = load_scenario(tmp_path / "s.yaml")
-    assert calls(scenario) == calls(load_locked(lock(scenario))) == {"web": ["db"]}
+    assert (
+        calls(scenario) == calls(load_locked(format_locked_scenario(scenario))) == {"web": ["db"]}
+    )
 
 
 def test_services_that_answer_no_requests_are_not_called() -> None:
@@ -156,7 +160,9 @@ def test_services_that_answer_no_requests_are_not_called() -> None:
 def test_a_host_on_another_network_is_called_also_if_an_env_file_names_it(tmp_path: Path) -> None:
     apart = DB | {"networks": ["back"]}
     scenario = scenario_of({"web": WEB | {"environment": {"DB_HOST": "db"}}, "db": apart})
-    assert calls(scenario) == calls(load_locked(lock(scenario))) == {"web": ["db"]}
+    assert (
+        calls(scenario) == calls(load_locked(format_locked_scenario(scenario))) == {"web": ["db"]}
+    )
     (tmp_path / "all.env").write_text("DB_HOST=db\n")
     (tmp_path / "s.yaml").write_text(
         "simswarm: 1\ntraffic: [{to: web, rate: 1/s}]\nstack:\n  networks: {back: {}}\n"
@@ -167,7 +173,7 @@ def test_a_host_on_another_network_is_called_also_if_an_env_file_names_it(tmp_pa
 
 def test_written_calls_stop_inference() -> None:
     services = {"web": WEB | {"depends_on": ["db"]}, "db": DB}
-    assert guessed(scenario_of(services, applications={"web": {"calls": []}})) == {}
+    assert assumed(scenario_of(services, applications={"web": {"calls": []}})) == {}
 
 
 def test_a_flow_from_a_service_is_a_call() -> None:
@@ -175,7 +181,7 @@ def test_a_flow_from_a_service_is_a_call() -> None:
     assert calls(scenario_of({"web": WEB, "db": DB}, traffic=traffic)) == {"web": ["db"]}
 
 
-def test_a_circle_is_cut_where_it_leads_back_to_the_customers() -> None:
+def test_a_cycle_is_cut_where_it_leads_back_to_the_clients() -> None:
     services = {
         "db": DB | {"environment": {"HOOK": "http://web"}},
         "api": DB | {"depends_on": ["db", "web"]},
@@ -214,15 +220,15 @@ def test_members_of_a_cluster_do_not_call_each_other() -> None:
 def test_any_member_in_a_list_of_hosts_will_do(keys: dict[str, Any], expected: str) -> None:
     member = DB | {"environment": {"PEERS": "zk1:2888,zk2:2888"}}
     scenario = scenario_of({"web": WEB | keys, "zk1": member, "zk2": member, "db": DB})
-    (guess,) = infer(scenario).guesses
-    assert guess.value == expected
-    assert ("if any member will do" in guess.reason) == (expected == "[zk1, zk2]")
+    (assumption,) = infer_applications(scenario).assumptions
+    assert assumption.value == expected
+    assert ("if any one member is sufficient" in assumption.reason) == (expected == "[zk1, zk2]")
 
 
 def test_members_of_a_quorum_replace_each_other_whatever_their_names() -> None:
     services = {"web": WEB | {"environment": ["X=a:2181,b:2181"]}, "a": DB, "b": DB}
     scenario = scenario_of(services, applications={"a": {"state": {"quorum": ["b"]}}})
-    assert guessed(scenario) == {"applications.web.calls": "[{any_of: [a, b]}]"}
+    assert assumed(scenario) == {"applications.web.calls": "[{any_of: [a, b]}]"}
 
 
 @pytest.mark.parametrize("name", ["shop", "blog"])
@@ -246,19 +252,19 @@ def test_labels_imply_the_proxy(to: str) -> None:
     proxy = TRAEFIK | {"depends_on": ["db"]}
     services = {"proxy": proxy, "web": ROUTED | {"depends_on": ["proxy"]}, "db": DB}
     scenario = scenario_of(services, traffic=flow(to))
-    assert guessed(scenario) == {
+    assert assumed(scenario) == {
         "traffic.0.through": "proxy",
         "applications.proxy.resolve": "always",
     }
-    assert [one.value for one in infer(scenario).advice] == ["15s"]
-    assert infer(scenario).flows[0].through == "proxy"
+    assert [one.value for one in infer_applications(scenario).advice] == ["15s"]
+    assert infer_applications(scenario).flows[0].through == "proxy"
 
 
 def test_caddy_is_implied_by_labels_of_containers() -> None:
     caddy = TRAEFIK | {"image": "lucaslorentz/caddy-docker-proxy:2"}
     web = {"image": "web:1", "labels": {"caddy_0.reverse_proxy": "web"}}
     services = {"other": TRAEFIK | {"ports": ["81:80"]}, "caddy": caddy, "web": web}
-    assert guessed(scenario_of(services)) == {"traffic.0.through": "caddy"}
+    assert assumed(scenario_of(services)) == {"traffic.0.through": "caddy"}
 
 
 @pytest.mark.parametrize(
@@ -271,43 +277,45 @@ def test_caddy_is_implied_by_labels_of_containers() -> None:
     ],
 )
 def test_no_proxy_is_implied(proxy: dict[str, Any], web: dict[str, Any], via: str) -> None:
-    assert guessed(scenario_of({"proxy": proxy, "web": web}, traffic=flow("web", via=via))) == {}
+    assert assumed(scenario_of({"proxy": proxy, "web": web}, traffic=flow("web", via=via))) == {}
 
 
 def test_a_proxy_that_is_asked_directly_calls_what_it_routes_to() -> None:
     proxy = TRAEFIK | {"command": "--providers.swarm.refreshSeconds=5", "depends_on": ["db"]}
     scenario = scenario_of({"proxy": proxy, "web": ROUTED, "db": DB}, traffic=flow("proxy"))
-    assert guessed(scenario) == {
+    assert assumed(scenario) == {
         "applications.proxy.calls": "[web]",
         "applications.proxy.resolve": "always",
     }
-    assert [one.value for one in infer(scenario).advice] == ["5s"]
+    assert [one.value for one in infer_applications(scenario).advice] == ["5s"]
 
 
 def test_a_proxy_with_ports_in_host_mode_is_entered_by_them_also_after_locking() -> None:
     proxy = TRAEFIK | {"ports": [{"target": 80, "published": 80, "mode": "host"}]}
     scenario = scenario_of({"proxy": proxy, "web": ROUTED})
-    assert infer(scenario).flows[0].via == "host"
-    assert infer(load_locked(lock(scenario))) == infer(scenario)
+    assert infer_applications(scenario).flows[0].via == "host"
+    assert infer_applications(load_locked(format_locked_scenario(scenario))) == infer_applications(
+        scenario
+    )
 
 
 @pytest.mark.parametrize(
     ("policy", "expected"),
     [({}, "once"), ({"max_attempts": 3}, None), ({"condition": "none"}, None)],
 )
-def test_once_is_advised_for_nginx_if_it_is_restarted_until_it_can(
+def test_resolve_once_is_advised_for_nginx_if_it_restarts_until_it_can_resolve(
     policy: dict[str, Any], expected: str | None
 ) -> None:
     proxy = TRAEFIK | {"image": "nginx:1.27", "deploy": {"restart_policy": policy}}
     scenario = scenario_of({"proxy": proxy, "web": DB}, traffic=flow("web", through="proxy"))
-    assert next((one.value for one in infer(scenario).advice), None) == expected
+    assert next((one.value for one in infer_applications(scenario).advice), None) == expected
 
 
 def test_writing_to_a_named_volume_is_state() -> None:
     mounts = {"db": "data:/d", "reader": "data:/d:ro", "cache": "/d", "web": "/srv:/d"}
     services = {name: DB | {"volumes": [mount]} for name, mount in mounts.items()}
-    assert guessed(scenario_of(services, traffic=[])) == {"applications.db.state": "volume"}
-    assert guessed(scenario_of(services, applications={"db": {"state": "none"}})) == {}
+    assert assumed(scenario_of(services, traffic=[])) == {"applications.db.state": "volume"}
+    assert assumed(scenario_of(services, applications={"db": {"state": "none"}})) == {}
 
 
 @pytest.mark.parametrize(
@@ -324,7 +332,7 @@ def test_writing_to_a_named_volume_is_state() -> None:
     ],
 )
 def test_a_bind_mount_is_state_where_programs_keep_data(mount: str, is_state: bool) -> None:
-    found = guessed(scenario_of({"db": DB | {"volumes": [mount]}}, traffic=[]))
+    found = assumed(scenario_of({"db": DB | {"volumes": [mount]}}, traffic=[]))
     assert found == ({"applications.db.state": "volume"} if is_state else {})
 
 
@@ -344,6 +352,6 @@ def test_dependencies_bring_gossip_and_the_default_network(
     scenario = scenario_of({"web": WEB | {"depends_on": ["db"]}, "db": DB}, **keys)
     running = ScenarioRunner(scenario).scenario
     assert running.cluster.gossip is are_connected
-    for one in (scenario, load_locked(lock(running))):
+    for one in (scenario, load_locked(format_locked_scenario(running))):
         networks = [network.target for spec in one.services for network in spec.task.networks]
         assert networks == ["default", "default"] * are_connected

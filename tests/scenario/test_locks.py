@@ -7,13 +7,13 @@ from collections.abc import Iterator
 import pytest
 from pydantic import TypeAdapter
 
-from simswarm.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.target import SwarmTarget
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.loading.load import load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
-from simswarm.scenario.shipped import find_scenario, shipped_scenarios
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.scenario.shipped import find_scenario, list_shipped_scenarios
 
-SHIPPED = shipped_scenarios()
+SHIPPED = list_shipped_scenarios()
 
 
 def parts(base: type[FrozenModel] = FrozenModel) -> Iterator[type[FrozenModel]]:
@@ -27,15 +27,15 @@ def parts(base: type[FrozenModel] = FrozenModel) -> Iterator[type[FrozenModel]]:
 @pytest.mark.parametrize("name", SHIPPED)
 def test_a_shipped_scenario_survives_its_lock(name):
     scenario = load_scenario(SHIPPED[name])
-    assert load_scenario(lock(scenario)) == scenario
+    assert load_scenario(format_locked_scenario(scenario)) == scenario
 
 
 def test_drawn_scenarios_survive_their_locks():
-    hunted = Swarm(lock(load_scenario(find_scenario("control-plane"))))
+    hunted = SwarmTarget(format_locked_scenario(load_scenario(find_scenario("control-plane"))))
     drawn = [hunted.scenario(seed) for seed in range(1, 7)]
     assert any(scenario.cluster.volume_plugins for scenario in drawn)
     for scenario in drawn:
-        assert load_locked(lock(scenario)) == scenario
+        assert load_locked(format_locked_scenario(scenario)) == scenario
 
 
 def test_a_key_that_looks_like_a_merge_stays_a_key():
@@ -43,7 +43,7 @@ def test_a_key_that_looks_like_a_merge_stays_a_key():
     text = f"simswarm: 1\nname: a\nstack: {{services: {{web: {{image: 'a:1', {labels}}}}}}}\n"
     scenario = load_scenario(text)
     assert scenario.services[0].task.container.labels == (("<<", "x"),)
-    assert load_scenario(lock(scenario)) == scenario
+    assert load_scenario(format_locked_scenario(scenario)) == scenario
 
 
 def test_every_default_reads_back_when_it_is_written_down():

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.files.problems import ScenarioErrors
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.loading.load import load_scenario
 
 HEAD = 'simswarm: 1\nstack: {services: {web: {image: "web:1", ports: ["80:80"]}}}\n'
@@ -42,7 +42,7 @@ ACTIONS = (
         "expect: [never: nodes.NODE.up]",
     ],
 )
-def test_a_misspelt_node_is_an_error_with_its_place_and_a_hint(part):
+def test_a_misspelt_node_is_an_error_with_its_location_and_a_hint(part):
     load_scenario(HEAD + part.replace("NODE", "m2"))
     with pytest.raises(ScenarioErrors) as raised:
         load_scenario(HEAD + part.replace("NODE", "manager2"))
@@ -57,7 +57,7 @@ def test_settings_grids_and_forks_are_checked_too():
     with pytest.raises(ScenarioErrors, match="no node 'm3'"):
         load_scenario(HEAD + CRASH + "sweep: {grid: {cluster.managers: [3, 1]}}")
     with pytest.raises(ScenarioErrors, match="no node 'm4'"):
-        forked(load_scenario(HEAD + CRASH), 0, ["crash: m4"])
+        fork_scenario(load_scenario(HEAD + CRASH), 0, ["crash: m4"])
 
 
 def test_host_names_and_nodes_that_join_are_valid():

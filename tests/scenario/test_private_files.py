@@ -10,7 +10,7 @@ import pytest
 import simswarm
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
@@ -24,8 +24,8 @@ from simswarm.testing.recorded import RecordedCluster
     [
         ("../outside", "x", 0o644, "it is outside"),
         ("link", "x", 0o644, "it is outside"),
-        ("key.pem", "-----BEGIN EC PRIVATE KEY-----", 0o644, "it holds a private key"),
-        ("closed", "x", 0o600, "only its owner may read it"),
+        ("key.pem", "-----BEGIN EC PRIVATE KEY-----", 0o644, "the file contains a private key"),
+        ("closed", "x", 0o600, "only the file's owner may read it"),
         ("open", "x", 0o644, ""),
     ],
 )
@@ -50,7 +50,7 @@ def test_private_files_are_named_before_they_are_given_away(tmp_path, place, tex
     said = [problem.message for problem in check(scenario) if problem.code == "W214"]
     assert len(said) == bool(why)
     assert all(why in message and place in message for message in said)
-    assert [one for one in load_scenario(scenario).warnings if "bundle" in one] == said
+    assert [warning for warning in load_scenario(scenario).warnings if "bundle" in warning] == said
 
 
 STACK = "version: '3.9'\nservices: {web: {image: 'a:${TAG:-1}'}}\n"
@@ -95,7 +95,7 @@ def test_every_way_to_name_a_file_warns(scenario, use, name):
     assert warned(scenario) == [name]
 
 
-def test_outside_means_outside_the_folder_of_the_scenario_not_of_the_stack(scenario):
+def test_outside_means_outside_the_directory_of_the_scenario_not_of_the_stack(scenario):
     stack = STACK + "configs: {c: {file: ../stack.yml}}\n"
     Path("stacks").mkdir()
     Path("stacks/web.yml").write_text(stack)
@@ -109,7 +109,7 @@ def test_outside_means_outside_the_folder_of_the_scenario_not_of_the_stack(scena
 @pytest.mark.parametrize(
     ("name", "mode"), [(".git/config", 0o644), (".netrc", 0o600), (".npmrc", 0o644)]
 )
-def test_a_scenario_in_a_closed_home_folder_warns_of_its_neighbours(scenario, name, mode):
+def test_a_scenario_in_a_closed_home_directory_warns_of_its_neighbours(scenario, name, mode):
     scenario.parent.chmod(0o700)
     Path(".git").mkdir()
     Path(name).touch(mode)
@@ -173,10 +173,10 @@ def test_comments_in_the_variables_of_a_command_are_left_out(scenario):
     )
 
 
-def test_a_missing_file_is_not_looked_for_in_the_current_folder(scenario, monkeypatch):
+def test_a_missing_file_is_not_looked_for_in_the_current_directory(scenario, monkeypatch):
     scenario.write_text(HEAD + "events: [{at: 0s, docker: config create c prod.env}]")
     monkeypatch.chdir("..")
-    fork = forked(load_scenario(scenario), 1, ["note: again"])
+    fork = fork_scenario(load_scenario(scenario), 1, ["note: again"])
     assert fork.events[0].docker.payload is None
 
 

@@ -7,9 +7,9 @@ import json
 import pytest
 
 import simswarm
-from simswarm.scenario.inference import infer
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.redaction import redact
 
 URL = "postgres://me:hunter2@db:5432/app"
@@ -28,9 +28,13 @@ def load(web, **keys):
 
 
 def assert_same_inference(redacted, inline):
-    locked = load_locked(lock(redacted))
-    assert infer(redacted).applications == infer(locked).applications == infer(inline).applications
-    assert "hunter2" not in lock(redacted) + repr(locked.services)
+    locked = load_locked(format_locked_scenario(redacted))
+    assert (
+        infer_applications(redacted).applications
+        == infer_applications(locked).applications
+        == infer_applications(inline).applications
+    )
+    assert "hunter2" not in format_locked_scenario(redacted) + repr(locked.services)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +57,9 @@ def assert_same_inference(redacted, inline):
 def test_a_value_in_an_env_file_gives_the_calls_of_an_inline_value(tmp_path, line, calls):
     (tmp_path / "web.env").write_text(f"{line}\r\n")
     inline = load({"environment": [line]})
-    assert sum(len(found.calls) for found in infer(inline).applications.values()) == calls
+    assert (
+        sum(len(found.calls) for found in infer_applications(inline).applications.values()) == calls
+    )
     assert_same_inference(load({"env_file": "web.env"}), inline)
 
 
@@ -64,7 +70,7 @@ def test_a_value_in_an_env_file_gives_the_calls_of_an_inline_value(tmp_path, lin
 )
 def test_a_secret_variable_gives_the_calls_of_an_inline_value(name, key, text):
     inline = load({key: [text % URL]})
-    assert infer(inline).has_dependencies
+    assert infer_applications(inline).has_dependencies
     assert_same_inference(load({key: [text % f"${{{name}}}"]}, env={name: URL}), inline)
 
 
@@ -111,7 +117,7 @@ def test_a_shared_env_file_does_not_make_every_service_a_client(
     services["replica"] = {"image": "redis:7", "environment": ["MASTER_HOST=cache"]}
     stack = {"services": services, "networks": {"front": {}}}
     scenario = load({}, stack=stack, traffic=[{"to": "proxy", "rate": "1/s"}])
-    applications = infer(scenario).applications
+    applications = infer_applications(scenario).applications
     assert {name: {call.to for call in found.calls} for name, found in applications.items()} == {
         "proxy": callees,
         "web": {"db", "cache"},

@@ -1,4 +1,4 @@
-"""`--set` and grid paths: what they reach, what they refuse, and where a wrong value stands."""
+"""`--set` and grid paths: resolution, invalid paths, and the locations of wrong values."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.text.settings import BadPath, assign, parse_setting
+from simswarm.scenario.text.settings import SettingPathError, parse_setting, set_value_at_path
 
 DATA = {
     "cluster": {"managers": 3},
@@ -37,7 +37,7 @@ events:
 )
 def test_a_path_reaches_its_place_and_leaves_the_rest(path, where):
     before = repr(DATA)
-    changed, found = assign(DATA, path, "new")
+    changed, found = set_value_at_path(DATA, path, "new")
     assert found == where
     here = changed
     for step in where:
@@ -50,15 +50,15 @@ def test_a_path_reaches_its_place_and_leaves_the_rest(path, where):
     ("path", "hint"),
     [
         ("events.nois.link.loss", "did you mean 'noise'?"),
-        ("events.7.note", "name it by its id"),
+        ("events.7.note", "refer to the item by its id"),
         ("cluster.managers.x", "write cluster.managers as a mapping in the file first"),
         ("", "such as cluster.managers"),
         ("a..b", "such as events.noise.link.loss"),
     ],
 )
 def test_a_path_that_names_nothing_is_refused_with_a_hint(path, hint):
-    with pytest.raises(BadPath) as raised:
-        assign(DATA, path, 1)
+    with pytest.raises(SettingPathError) as raised:
+        set_value_at_path(DATA, path, 1)
     assert raised.value.hint == hint
 
 
@@ -78,8 +78,8 @@ def test_a_setting_is_a_path_and_a_yaml_value(text, value):
 
 
 @pytest.mark.parametrize("text", ["", "a", "=3", "a=[", "a='"])
-def test_what_is_no_setting_is_refused(text):
-    with pytest.raises(BadPath):
+def test_an_invalid_setting_is_refused(text):
+    with pytest.raises(SettingPathError):
         parse_setting(text)
 
 

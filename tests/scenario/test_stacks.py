@@ -1,4 +1,4 @@
-"""Stacks: where they come from, what Compose's keys become, and what has no effect."""
+"""Stacks: their sources, the translation of Compose keys, and keys without effect."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import SECOND
@@ -184,7 +184,7 @@ def test_a_deployed_stack_has_its_name_and_its_services(tmp_path):
     assert [spec.name for spec in named.stack.services] == ["web"]
 
 
-def test_an_error_in_a_stack_file_stands_at_its_place_there(tmp_path):
+def test_an_error_in_a_stack_file_stands_at_its_location_there(tmp_path):
     (tmp_path / "shop.yml").write_text(
         "services:\n  web:\n    image: a:1\n    deploy: {replicas: x}\n"
     )
@@ -243,15 +243,15 @@ def missing(text):
     return [(one.message, one.hint) for one in check(text) if one.code == "W213"]
 
 
-def test_what_a_stack_needs_from_outside_is_named_once_with_a_hint():
+def test_external_dependencies_of_a_stack_are_named_once_with_a_hint():
     assert missing(EXTERNAL + "cluster: {managers: 3}") == [
         (
-            "the network 'proxy' is external, and nothing creates it",
-            "in the scenario: cluster: {existing: {networks: [proxy]}}",
+            "the network 'proxy' is external, but the scenario never creates it",
+            "add to the scenario: cluster: {existing: {networks: [proxy]}}",
         ),
         (
-            "the secret 'db_pw' is external, and nothing creates it",
-            "in the scenario: cluster: {existing: {secrets: [db_pw]}}",
+            "the secret 'db_pw' is external, but the scenario never creates it",
+            "add to the scenario: cluster: {existing: {secrets: [db_pw]}}",
         ),
     ]
 
@@ -263,7 +263,7 @@ def test_what_a_stack_needs_from_outside_is_named_once_with_a_hint():
         "deploy: {db: {services: {c: {image: x, networks: [n]}}, networks: {n: {name: proxy}}}}",
     ],
 )
-def test_what_an_event_or_another_stack_creates_is_not_missing(network):
+def test_objects_created_by_an_event_or_another_stack_are_not_missing(network):
     secret = "docker: secret create db_pw ./pw"
     assert missing(f"{EXTERNAL}events: [{{at: 0s, {secret}}}, {{at: 0s, {network}}}]\n") == []
 
@@ -302,12 +302,12 @@ def test_env_files_come_before_the_environment_and_stay_out_of_bundles(tmp_path)
     scenario = load_scenario(tmp_path / "s.yaml")
     a, b, d = scenario.services[0].task.container.env
     assert (a, b, d) == (f"A={fingerprint(b'other')}", "B=$y", f"D={fingerprint(b'1')}")
-    locked = lock(scenario)
+    locked = format_locked_scenario(scenario)
     assert load_locked(locked).services == scenario.services
     assert "other" not in locked
 
 
-def test_an_env_file_that_is_not_there_is_an_error_at_its_place(tmp_path):
+def test_an_env_file_that_is_missing_is_an_error_at_its_location(tmp_path):
     (tmp_path / "s.yaml").write_text(
         "simswarm: 1\nstack:\n  services:\n    web: {image: 'w:1', env_file: a.env}\n"
     )
@@ -327,7 +327,7 @@ def test_an_env_file_that_is_not_there_is_an_error_at_its_place(tmp_path):
         ("drain: labels.disk==none", None),
     ],
 )
-def test_a_drain_is_doubtful_for_services_that_may_be_there(drain, warned):
+def test_a_drain_gets_a_warning_for_services_that_may_run_on_the_node(drain, warned):
     text = f"""
 simswarm: 1
 cluster: {{managers: 1, workers: 2, nodes: {{w1: {{labels: {{disk: ssd}}}}}}}}
@@ -359,7 +359,7 @@ def test_several_files_and_what_they_name_survive_the_lock(tmp_path):
     assert action.stack is not None
     assert [one.image for one in action.stack.config.services] == ["a:1", "w:2"]
     assert action.stack.config.configs[0][1].data == b"hello"
-    locked = lock(scenario)
+    locked = format_locked_scenario(scenario)
     assert load_locked(locked) == scenario
     assert "hunter2" not in locked
     assert "token" not in locked
@@ -372,11 +372,14 @@ def test_a_missing_variable_is_named_once_and_a_required_one_is_an_error():
     assert len(missing) == 2
     text = "simswarm: 1\nstack: {services: {a: {image: 'a:${T?which}'}}}\n"
     (problem,) = check(text)
-    assert (problem.code, problem.hint) == ("E160", "--env T=…, or 'env' in the scenario")
+    assert (problem.code, problem.hint) == (
+        "E160",
+        "--env T=…, or 'env' in the scenario",
+    )
 
 
 @pytest.mark.parametrize("value", ["5", "{shop: 5}", "{shop: }", "{shop: [a.yml, 5]}", "[]"])
-def test_what_is_no_stack_is_an_error(value):
+def test_an_invalid_stack_is_an_error(value):
     for text in (f"stack: {value}", f"events: [{{at: 1s, deploy: {value}}}]"):
         assert [one.code for one in check(f"simswarm: 1\n{text}\n")][:1] == ["E103"]
 
@@ -413,13 +416,13 @@ stack:
     api: {image: "api:${TAG:?which}", deploy: {replicas: "${N:-x}"}}
 """
     errors = [one for one in check(text) if one.is_error]
-    assert [(one.code, one.line, one.column) for one in errors] == [
+    assert [(error.code, error.line, error.column) for error in errors] == [
         ("E160", 4, 18),
         ("E160", 4, 49),
         ("E160", 5, 58),
     ]
-    assert [one.hint.partition("=")[0] for one in errors[:2]] == ["--env TAG", "--env DOMAIN"]
-    assert errors[2].hint.startswith("give the variable a value that fits")
+    assert [error.hint.partition("=")[0] for error in errors[:2]] == ["--env TAG", "--env DOMAIN"]
+    assert errors[2].hint.startswith("give the variable a value of the right type")
 
 
 def test_an_image_with_an_empty_tag_is_refused_and_not_said_to_be_the_latest():
@@ -495,12 +498,16 @@ def stack_problems(folder, keys: str, more: str = "", cluster: str = "{}"):
     ("keys", "more", "hint"),
     [
         ("deploy: {mode: global, replicas: 2}", "", "remove 'replicas'"),
-        ("deploy: {restart_policy: {condition: always}}", "", "such as restart_policy: {cond"),
-        ("depends_on: {db: {}}", "", "such as depends_on: [db]"),
-        ("profiles: [debug]", "", "remove it"),
+        (
+            "deploy: {restart_policy: {condition: always}}",
+            "",
+            "expected a value such as restart_policy: {cond",
+        ),
+        ("depends_on: {db: {}}", "", "expected a value such as depends_on: [db]"),
+        ("profiles: [debug]", "", "remove the key"),
         ("ports: ['80:80', '80:81']", "", "publish each port once"),
         ("networks: [a]", "networks: {a: {name: host}}", "add external: true"),
-        ("tty: true", "networks: {'a b': 5}", "such as networks: {front: {driver"),
+        ("tty: true", "networks: {'a b': 5}", "expected a value such as networks: {front: {driver"),
     ],
 )
 def test_a_refusal_of_docker_has_a_hint(tmp_path, keys, more, hint):
@@ -515,7 +522,7 @@ def test_a_tag_gives_a_quoted_value_its_type(tmp_path):
 
 def test_a_log_driver_that_no_node_has_is_named(tmp_path):
     (problem,) = stack_problems(tmp_path, "logging: {driver: loki}")
-    assert problem.hint == "in the scenario: cluster: {log_drivers: ['loki']}"
+    assert problem.hint == "add to the scenario: cluster: {log_drivers: ['loki']}"
     assert stack_problems(tmp_path, "logging: {driver: loki}", "", "{log_drivers: [loki]}") == []
 
 
@@ -537,5 +544,5 @@ def test_a_volume_is_not_said_to_have_no_effect():
 def test_each_missing_variable_has_one_message_whether_it_is_required_or_not(tmp_path):
     """Docker's client forgets that C is required, because another variable follows."""
     problems = stack_problems(tmp_path, "command: ['${A?}', '$B', '${C?}${D:-d}', '$A$B']")
-    said = [(one.code, one.hint.partition("=")[0]) for one in problems]
+    said = [(problem.code, problem.hint.partition("=")[0]) for problem in problems]
     assert said == [("E160", "--env A"), ("W212", "--env B"), ("W212", "--env C")]

@@ -1,4 +1,4 @@
-"""YAML 1.2 with places: values keep their meaning, and every path leads back to its text."""
+"""YAML 1.2 with source locations: values keep their meaning, and every path maps to its text."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from simswarm.files.problems import Place, ScenarioErrors
-from simswarm.files.yamltext import Document, Real
+from simswarm.files.yamltext import Document, FloatWithText
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 
 TEXT = (
     """\
@@ -41,7 +41,7 @@ def test_scalars_have_the_meaning_of_yaml_1_2():
     ]
 
 
-def test_a_whole_number_that_nobody_means_is_a_text():
+def test_an_absurdly_long_integer_is_read_as_a_string():
     text = "9" * 401
     assert Document(f"a: {text}", "f").data["a"] == text
 
@@ -51,7 +51,7 @@ def test_a_number_remembers_how_it_was_written():
     assert found == 20.1
     assert found.text == "20.10"
     for again in (copy.deepcopy(found), pickle.loads(pickle.dumps(found))):
-        assert isinstance(again, Real)
+        assert isinstance(again, FloatWithText)
         assert again.text == "20.10"
 
 
@@ -75,12 +75,12 @@ def test_merged_keys_are_there_and_own_keys_win():
         ((), False, (1, 1, 1)),
     ],
 )
-def test_a_path_leads_to_its_place(path, key, place):
+def test_a_path_leads_to_its_location(path, key, place):
     document = Document(TEXT.replace("       two\n       lines\n", "x").replace("|\n", ""), "f")
     assert document.place(path, key=key) == Place("f", *place)
 
 
-def test_a_part_of_a_text_has_its_own_place():
+def test_a_part_of_a_text_has_its_own_location():
     document = Document("a: 'time > 3'\nb: time > 3\nc: >\n  time\n  > 3\n", "f")
     assert document.within(("a",), 5, 1) == Place("f", 1, 10, 1)
     assert document.within(("b",), 5, 1) == Place("f", 2, 9, 1)
@@ -130,7 +130,7 @@ def test_merged_keys_cannot_fill_the_memory(first):
         ("a: {<<: [1, 2]}", "E001"),
     ],
 )
-def test_what_cannot_be_merged_is_refused(text, code):
+def test_an_invalid_merge_is_refused(text, code):
     with pytest.raises(ScenarioErrors) as raised:
         Document(text, "file")
     assert raised.value.problems[0].code == code
@@ -150,7 +150,7 @@ def test_a_locked_scenario_keeps_every_text(labels):
     service = {"image": "a:1", "labels": written}
     scenario = load_scenario("simswarm: 1\nname: x\n", set={"stack": {"services": {"a": service}}})
     assert dict(scenario.services[0].task.container.labels) == labels
-    assert load_scenario(lock(scenario)) == scenario
+    assert load_scenario(format_locked_scenario(scenario)) == scenario
 
 
 def test_a_file_that_takes_minutes_to_read_is_refused_at_once():

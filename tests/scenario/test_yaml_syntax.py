@@ -56,7 +56,7 @@ def test_scenarios_have_the_syntax_of_yaml_1_2(text, data):
         ('a: "\\UFFFFFFFF"', (1, 7), "this number is too large"),
     ],
 )
-def test_a_syntax_error_has_its_place(text, place, message):
+def test_a_syntax_error_has_its_location(text, place, message):
     with pytest.raises(ScenarioErrors) as raised:
         Document(text, "f")
     (problem,) = raised.value.problems

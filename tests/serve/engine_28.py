@@ -2,8 +2,8 @@
 
     python -m tests.serve.engine_28 [--record SOCKET]
 
-Statuses, messages of errors, stored specs, some headers and the keys of all answers are compared.
-`--record` asks a real manager that has the image busybox, and replaces the stored answers.
+Statuses, messages of errors, stored specs, some headers and the keys of all responses are compared.
+`--record` asks a real manager that has the image busybox, and replaces the stored responses.
 """
 
 import argparse

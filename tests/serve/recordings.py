@@ -1,10 +1,10 @@
-"""Play the recordings of a real engine as one session, and list the answers that differ.
+"""Replay the recordings of a real engine as one session, and list the responses that differ.
 
     python -m tests.serve.recordings [--client /usr/bin/docker]
 
 The recordings were made one after another on three machines. `gaps.py` has the steps that were
-taken between them. Ids, tokens and keys of answers go into later requests. Of a request that a
-command repeats while it waits, only the last answer is compared.
+taken between them. Ids, tokens and keys from responses are used in later requests. If a command
+polls with the same request, only the last response is compared.
 """
 
 import argparse
@@ -148,7 +148,7 @@ class Player:
         for exchange in exchanges:
             is_poll = exchange["method"] == "GET" and last["GET", exchange["path"]] is not exchange
             if re.search("/(attach|wait)", exchange["path"]):
-                continue  # it stays open during the next request; test_answers.py has the like
+                continue  # it stays open during the next request; see test_responses.py
             if is_poll or (exchange["path"] == "/_ping" and self.record["cli"]):
                 continue
             if exchange.get("cut_by_client") and not exchange.get("response_body"):

@@ -1,4 +1,4 @@
-"""Talk to a server, and start `simswarm serve` as a process."""
+"""Helpers that send requests to a server, and start `simswarm serve` as a process."""
 
 import http.client
 import json

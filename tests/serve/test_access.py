@@ -69,7 +69,7 @@ def test_the_tcp_port_refuses_connections_for_a_time(server):
         (["--tcp", "nowhere"], "HOST:PORT"),
         (["--allow-host", "a.example"], "needs --tcp"),
         (["--tcp", ":0", "--allow-host", "a.example:80"], "without a port"),
-        (["--speed", "nan"], "from 0 to"),
+        (["--speed", "nan"], "between 0 and"),
     ],
 )
 def test_unsafe_and_wrong_options_are_refused(options, text, capsys):

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from simswarm.testing import SteeringFailed
+from simswarm.testing import SimulationControlError
 from tests.serve.served import client_of
 
 pytestmark = pytest.mark.simswarm(managers=1, workers=1)
@@ -85,7 +85,7 @@ def test_open_and_new_streams_end_or_are_cut(docker_swarm, api):
             events.read()
 
 
-def test_connections_are_refused_while_steering_goes_on(docker_swarm, api):
+def test_connections_are_refused_while_simulation_control_works(docker_swarm, api):
     with stream(api, "/events") as events:
         docker_swarm.fail("refuse")
         with pytest.raises(http.client.IncompleteRead):
@@ -122,12 +122,12 @@ def test_a_dead_node_refuses_connections_and_a_paused_one_lets_them_hang(docker_
 def test_a_wrong_fault_is_explained(docker_swarm):
     for kind, options, text in [
         ("drop", {}, "expected one of refuse"),
-        ("refuse", {"path": "/nodes"}, "doesn't take 'path'"),
+        ("refuse", {"path": "/nodes"}, "doesn't accept 'path'"),
         ("error", {"status": 99}, "status"),
         ("error", {"when": "during"}, "before or after"),
         ("cut", {"path": "/v1.41/nodes"}, "without the API version"),
         ("cut", {"node": "w9"}, "no node w9"),
         ("hang", {"duration": "soon"}, "duration"),
     ]:
-        with pytest.raises(SteeringFailed, match=text):
+        with pytest.raises(SimulationControlError, match=text):
             docker_swarm.fail(kind, **options)

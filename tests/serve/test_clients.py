@@ -1,4 +1,4 @@
-"""Programs that we didn't write, on a served swarm: docker's client and docker-py."""
+"""Third-party clients against a served swarm: docker's client and docker-py."""
 
 from contextlib import closing
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`init --from-swarm` on the answers of a real engine 20.10.24, less tokens and certificates."""
+"""`init --from-swarm` on responses of a real engine 20.10.24, with credentials removed."""
 
 import json
 from copy import deepcopy
@@ -87,8 +87,8 @@ def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, 
         runner = ScenarioRunner(scenario)
         assert runner.run().verdict == "pass"
         known = runner.simulation.view.committed
-        assert known.node_named("w1").is_down
-        assert known.node_named("w2").node.spec.availability.name == "DRAIN"
+        assert known.find_node("w1").is_down
+        assert known.find_node("w2").node.spec.availability.name == "DRAIN"
         tasks = known.services_by_name["s_a"].tasks.values()
         return sorted((task.slot, known.node_name(task.node_id)) for task in tasks)
 
@@ -97,7 +97,7 @@ def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, 
 
 
 @pytest.mark.parametrize(("step", "verdict"), [("start", "pass"), ("create", "fail")])
-def test_a_new_image_is_guessed_to_mend_a_start_but_not_a_rejection(step, verdict):
+def test_a_new_image_is_assumed_to_fix_a_start_but_not_a_rejection(step, verdict):
     done = simswarm.run(f"""simswarm: 1
 cluster: {{managers: 1, workers: 0}}
 stack: {{services: {{a: {{image: 'a:1'}}}}}}
@@ -106,4 +106,4 @@ events: [{{at: 10s, update: {{service: a, image: 'a:2'}}}}]
 expect: [{{at_end: services.a.running == 1}}]
 until: 40s""")
     assert done.verdict == verdict
-    assert any("only guesses" in note for note in done.result["warnings"]) == (step == "start")
+    assert any("the copy assumes" in note for note in done.result["warnings"]) == (step == "start")

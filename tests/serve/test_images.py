@@ -70,9 +70,9 @@ def test_an_image_is_removed_with_its_last_tag_unless_a_container_has_it(server)
     server.post(f"/containers/{container}/start")
     answer = server.send("DELETE", f"/images/{id}?force=1")
     assert (answer.status, "cannot be forced" in answer.body["message"]) == (409, True)
-    assert [one["Containers"] for one in server.get("/system/df")["Images"] if one["Id"] == id] == [
-        1
-    ]
+    assert [
+        image["Containers"] for image in server.get("/system/df")["Images"] if image["Id"] == id
+    ] == [1]
 
     server.post(f"/containers/{container}/stop")
     assert server.post("/containers/prune")["ContainersDeleted"] == [container]
@@ -85,13 +85,16 @@ def test_an_image_is_removed_with_its_last_tag_unless_a_container_has_it(server)
 
 def test_a_volume_stays_until_it_is_pruned(server):
     def names(**given):
-        return [one["Name"] for one in server.get("/volumes" + filters(**given))["Volumes"]]
+        return [volume["Name"] for volume in server.get("/volumes" + filters(**given))["Volumes"]]
 
     server.post("/volumes/create", {"Name": "spare", "Labels": {"keep": ""}})
     server.create("db", Mounts=[{"Type": "volume", "Source": "data", "Target": "/data"}])
     server.advance("5s")
     assert (names(dangling="true"), names(dangling="false")) == (["spare"], ["data"])
-    assert [one["UsageData"]["RefCount"] for one in server.get("/system/df")["Volumes"]] == [0, 1]
+    assert [volume["UsageData"]["RefCount"] for volume in server.get("/system/df")["Volumes"]] == [
+        0,
+        1,
+    ]
     assert server.send("DELETE", "/volumes/data").status == 409
     assert events(server, "volume") == ["create", "create", "mount"]
     assert "pull" in events(server, "image")

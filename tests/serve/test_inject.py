@@ -1,4 +1,4 @@
-"""`inject` refuses events that name files, and answers 200 only if an event had its effect."""
+"""`inject` refuses events that name files, and returns 200 only if an event took effect."""
 
 import pytest
 
@@ -45,7 +45,11 @@ def test_an_event_that_names_a_file_is_refused_and_not_recorded(server, event):
         ({"rollback": "nosuch"}, 409, "nosuch"),
         ({"leave": "m1"}, 409, "manager"),
         ({"restart": "w1"}, 409, "w1 is up"),
-        ({"container": {"target": "nosuch.1", "exit": 1}}, 409, "no container"),
+        (
+            {"container": {"target": "nosuch.1", "exit": 1}},
+            409,
+            "the container nosuch.1 is not running",
+        ),
         ({"crash": "w9"}, 400, "no node 'w9'"),
         ({"crash": ["w1", "w9"]}, 400, "no node 'w9'"),
         ({"partition": [["m1"], ["w9"]], "at": "1h"}, 400, "no node 'w9'"),
@@ -61,7 +65,7 @@ def test_a_change_of_an_image_that_no_service_uses_gets_a_warning(server):
     server.inject(docker="service create --detach --name user used:1")
     change = {"image": {"typo:1": {"pull": "1s"}, "used:1": {"pull": "1s"}}}
     answer = server.send("POST", "/simswarm/inject", change | {"may_fail": True})
-    assert answer.body["warnings"] == ["no service uses the image typo:1 now"]
+    assert answer.body["warnings"] == ["no service currently uses the image typo:1"]
 
 
 def test_the_status_lists_planned_events_that_have_failed(server):

@@ -11,7 +11,7 @@ import simswarm
 from simswarm.docker.units import parse_rfc3339
 from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.time import HOUR, SECOND
-from simswarm.testing import SteeringFailed
+from simswarm.testing import SimulationControlError
 from tests.serve.served import client_of
 
 TICKING = ("sh", "-c", "while true; do echo tick; sleep 1; done")
@@ -37,7 +37,7 @@ def test_a_time_in_the_past_is_refused(docker_swarm, api):
     docker_swarm.advance(until="10s")
     answer = api.send("POST", "/simswarm/advance", {"until": "4s"})
     assert answer.status == 409
-    assert "can't advance until 4s: the time is 10s already" in answer.body["message"]
+    assert "can't advance until 4s: the clock is already at 10s" in answer.body["message"]
     assert docker_swarm.now == 10
 
 
@@ -120,13 +120,13 @@ def test_the_clock_starts_and_stops_while_serving(docker_swarm):
     stopped = docker_swarm.now
     time.sleep(0.1)
     assert docker_swarm.now == stopped
-    with pytest.raises(SteeringFailed, match="from 0 to"):
+    with pytest.raises(SimulationControlError, match="between 0 and"):
         docker_swarm.set_speed(-1)
 
 
 def test_the_past_is_not_backdated_once_it_was_shown(docker_swarm, api):
     api.get("/nodes")
-    with pytest.raises(SteeringFailed, match="has seen a timestamp"):
+    with pytest.raises(SimulationControlError, match="has seen a timestamp"):
         docker_swarm.backdate()
 
 
@@ -138,11 +138,11 @@ def test_no_history_of_the_two_clocks_moves_a_timestamp_or_breaks_their_order():
         if rng.random() < 0.1:
             timestamps.resume(wall)
         wall += rng.choice((0, 1, 10**6, 10**10))
-        timestamps.follow(wall)
+        timestamps.record_progress(wall)
         if rng.random() < 0.2:
             past = wall - rng.choice((0, 1, rng.randrange(10**7), rng.randrange(10**11)))
-            assert shown.setdefault(past, timestamps.shown(past)) <= real + 1000
+            assert shown.setdefault(past, timestamps.to_client_time(past)) <= real + 1000
         if rng.random() < 0.01:
-            ahead[wall + 7777] = timestamps.shown(wall + 7777)
-    assert {at: timestamps.shown(at) for at in shown | ahead} == shown | ahead
+            ahead[wall + 7777] = timestamps.to_client_time(wall + 7777)
+    assert {at: timestamps.to_client_time(at) for at in shown | ahead} == shown | ahead
     assert [shown[at] for at in sorted(shown)] == sorted(shown.values())

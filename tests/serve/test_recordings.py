@@ -1,4 +1,4 @@
-"""The server answers as a real engine did."""
+"""The server's responses match those recorded from a real engine."""
 
 import json
 import re
@@ -8,8 +8,8 @@ import pytest
 
 import simswarm
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.service_json import spec_json
-from simswarm.docker.api.service_specs import service_spec
+from simswarm.docker.api.service_json import service_spec_to_json
+from simswarm.docker.api.service_specs import convert_service_spec
 from tests.serve import gaps
 from tests.serve.recordings import Player, play, records
 from tests.serve.served import served
@@ -21,7 +21,7 @@ def unexplained(player):
 
 
 @pytest.mark.slow
-def test_recorded_requests_get_the_recorded_answers(tmp_path):
+def test_recorded_requests_get_the_recorded_responses(tmp_path):
     file = tmp_path / "session.yaml"
     player = play(None, "--record", file)
     assert unexplained(player) == []
@@ -46,7 +46,7 @@ def test_another_value_type_field_or_item_is_a_difference(own):
     assert len(unexplained(player)) == 1
 
 
-def test_no_record_is_excused_for_every_difference():
+def test_no_record_is_exempt_from_every_difference():
     assert [item["id"] for item in records() if gaps.reason(item["id"], "/any: other")] == []
 
 
@@ -56,7 +56,7 @@ def without_empty(value):
     return [without_empty(item) for item in value] if isinstance(value, list) else value
 
 
-def test_the_simulation_gets_every_setting_that_answers_show():
+def test_the_simulation_gets_every_setting_that_responses_show():
     """Answers repeat a spec as it was sent, which would hide a field that is lost on the way."""
     bodies = [
         decode(exchange["request_body"], "swarm.ServiceSpec")
@@ -68,7 +68,7 @@ def test_the_simulation_gets_every_setting_that_answers_show():
     ]
     assert len(bodies) == 98
     for body in bodies:
-        stored = spec_json(service_spec(body))
+        stored = service_spec_to_json(convert_service_spec(body))
         assert without_empty(stored) == without_empty(body)
 
 

@@ -1,4 +1,4 @@
-"""Time, steering and recordings of `simswarm serve`."""
+"""Time, simulation control and recordings of `simswarm serve`."""
 
 import asyncio
 import json
@@ -35,7 +35,7 @@ def test_time_never_runs_ahead_of_its_factor():
         assert time.monotonic() - start > 0.5  # 1.5 s, less the lag that it may catch up
 
 
-def test_each_socket_answers_as_its_node_and_the_main_one_survives_m1(server):
+def test_each_socket_responds_as_its_node_and_the_main_one_survives_m1(server):
     assert server.get("/info", "w2")["Name"] == "w2"
     assert server.send("GET", "/nodes", node="w2").status == 503
     server.inject(crash="m1", id="outage", **{"for": "1m"})
@@ -69,7 +69,7 @@ def test_a_manager_without_a_quorum_refuses_reads(server):
         ("advance", {}, "until: converged"),
     ],
 )
-def test_wrong_steering_is_explained(server, path, body, text):
+def test_invalid_simulation_control_requests_are_explained(server, path, body, text):
     answer = server.send("POST", f"/simswarm/{path}", body)
     assert answer.status == 400
     assert text in answer.body["message"]
@@ -183,7 +183,7 @@ def test_a_simulation_that_is_behind_lets_a_request_finish_between_two_turns(mon
 
     with closing(Session(load_scenario("simswarm: 1\n"), 1)) as session:
         monkeypatch.setattr("simswarm.serve.session.TURN_SECONDS", 3600)
-        monkeypatch.setattr(session, "_take_turn", lambda: turns.append(1) or True)
+        monkeypatch.setattr(session, "_run_time_slice", lambda: turns.append(1) or True)
         asyncio.run(answer(session))
     assert len(turns) == 1
 

@@ -4,9 +4,9 @@ import pytest
 
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.service_json import spec_json
-from simswarm.docker.api.service_specs import as_accepted, service_spec
-from simswarm.docker.api.versions import api_of, negotiate
+from simswarm.docker.api.service_json import service_spec_to_json
+from simswarm.docker.api.service_specs import convert_service_spec, drop_unsupported_fields
+from simswarm.docker.api.versions import get_default_api, negotiate_api_version
 from simswarm.serve.request import matches_pattern
 from tests.serve import engine_28
 from tests.serve.engine_28 import NEW_FIELDS, OTHER_MOUNTS, filtered, service
@@ -19,16 +19,16 @@ SWAP = {"Resources": {"Limits": {"MemoryBytes": 2**30}, "SwapBytes": 0, "MemoryS
     [("20.10", 24, 41), ("23", 24, 42), ("27.1", 24, 46), ("28", 24, 51), ("29.2", 44, 53)],
 )
 def test_an_engine_accepts_its_own_range_of_versions(engine, oldest, newest):
-    assert negotiate(engine, "").asked == newest
-    assert negotiate(engine, f"1.{oldest}").asked == oldest
+    assert negotiate_api_version(engine, "").requested == newest
+    assert negotiate_api_version(engine, f"1.{oldest}").requested == oldest
     for minor, word in ((oldest - 1, "old"), (newest + 1, "new")):
         with pytest.raises(ApiError, match=f"too {word}"):
-            negotiate(engine, f"1.{minor}")
+            negotiate_api_version(engine, f"1.{minor}")
 
 
 def stored(engine, body):
-    accepted = as_accepted(decode(body, "swarm.ServiceSpec"), api_of(engine))
-    return spec_json(service_spec(accepted))["TaskTemplate"]
+    accepted = drop_unsupported_fields(decode(body, "swarm.ServiceSpec"), get_default_api(engine))
+    return service_spec_to_json(convert_service_spec(accepted))["TaskTemplate"]
 
 
 def test_the_model_keeps_the_fields_of_new_engines():
@@ -54,7 +54,7 @@ def test_name_filters_take_any_expression_in_linear_time():
 
 
 @pytest.mark.slow
-def test_answers_agree_with_a_real_engine_28():
+def test_responses_agree_with_a_real_engine_28():
     assert engine_28.differences() == []
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.testing import DockerSwarm, SteeringFailed
+from simswarm.testing import DockerSwarm, SimulationControlError
 
 PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "test-your-tool.md"
 MUST_FAIL = """
@@ -70,12 +70,12 @@ def test_the_plugin_loads_no_server_and_names_the_missing_extra(tmp_path):
     assert "docker_swarm needs the extra [serve], but uvicorn is not installed" in output
 
 
-def test_failed_steering_raises(docker_swarm):
+def test_failed_simulation_control_raises(docker_swarm):
     for event, text in [({"crash": "w9"}, "no node 'w9'"), ({"scale": {"nosuch": 3}}, "nosuch")]:
-        with pytest.raises(SteeringFailed, match=text):
+        with pytest.raises(SimulationControlError, match=text):
             docker_swarm.inject(event)
     docker_swarm.inject({"scale": {"later": 3}, "at": "5s"})
-    with pytest.raises(SteeringFailed, match=r"planned event has failed.*later"):
+    with pytest.raises(SimulationControlError, match=r"planned event has failed.*later"):
         docker_swarm.advance(10)
     assert docker_swarm.requests == []
 
@@ -84,11 +84,11 @@ def test_the_registry_can_be_changed(docker_swarm):
     docker_swarm.inject({"docker": "service create --name web app:1"})
     assert docker_swarm.inject({"push": {"app:1": {}}}) == []
     assert docker_swarm.inject({"registry": {"down": True}}) == []
-    with pytest.raises(SteeringFailed, match="connection refused"):
+    with pytest.raises(SimulationControlError, match="connection refused"):
         docker_swarm.inject({"docker": "pull app:1"})
 
 
-def test_an_asynchronous_test_can_steer_and_ask(docker_swarm):
+def test_an_asynchronous_test_can_control_and_query_the_simulation(docker_swarm):
     async def ask():
         path = os.environ["DOCKER_HOST"].removeprefix("unix://")
         reader, writer = await asyncio.open_unix_connection(path)
@@ -112,7 +112,7 @@ def test_a_scenario_is_served_from_a_short_path_that_is_removed(tmp_path, monkey
 
 
 def test_the_end_of_a_with_block_reports_problems():
-    with pytest.raises(AssertionError, match="no request has met"), DockerSwarm() as swarm:
+    with pytest.raises(AssertionError, match="no request has triggered"), DockerSwarm() as swarm:
         swarm.fail("error")
 
 
@@ -152,9 +152,9 @@ def test_the_scenario_must_pass(part, problem, tmp_path):
 
 def test_injected_events_must_fire_but_their_recording_passes():
     with closing(DockerSwarm(managers=1, workers=1)) as swarm:
-        with pytest.raises(SteeringFailed, match="did you mean 'w1'"):
+        with pytest.raises(SimulationControlError, match="did you mean 'w1'"):
             swarm.inject({"crash": "worker1"})
-        with pytest.raises(SteeringFailed):
+        with pytest.raises(SimulationControlError):
             swarm.inject({"remove": "web"})
         swarm.inject({"at": "1h", "crash": "w1"})
         swarm.inject({"when": "raft.members > 1", "crash": "w1"})
@@ -166,11 +166,11 @@ def test_injected_events_must_fire_but_their_recording_passes():
     sys.platform != "linux" or bool(os.statvfs(tempfile.gettempdir()).f_flag & os.ST_NOATIME),
     reason="refused connections leave no trace here",
 )
-def test_a_refusal_must_meet_a_client():
+def test_an_injected_refusal_must_affect_a_client():
     with DockerSwarm(managers=1, workers=0) as swarm, socket.socket(socket.AF_UNIX) as client:
         swarm.fail("refuse")
         (problem,) = swarm.problems()
-        assert "no request has met the fault 'refuse'" in problem
+        assert "no request has triggered the fault 'refuse'" in problem
         with pytest.raises(ConnectionRefusedError):
             client.connect(swarm.docker_host.removeprefix("unix://"))
         assert swarm.problems() == []

@@ -13,7 +13,7 @@ from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.manager.orchestrator import replicated
 from simswarm.swarm.raft import quorum
 from simswarm.testing import SwarmMachine
-from simswarm.testing.failures import remembered
+from simswarm.testing.failures import get_last_run
 from simswarm.testing.machine import CONTINUE_FLAGS
 from simswarm.testing.recorded import RecordedCluster
 
@@ -88,7 +88,7 @@ def test_an_orchestrator_that_replaces_nothing_is_found_and_shrunk(monkeypatch):
     assert "--replicas 1" in text
     again = simswarm.run(text)
     assert again.verdict == "fail"
-    assert [one.verdict for one in again.expectations] == ["fail"]
+    assert [expectation.verdict for expectation in again.expectations] == ["fail"]
     monkeypatch.undo()
     assert simswarm.run(text).verdict == "pass"
 
@@ -104,7 +104,7 @@ def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_machine_does_the_same_again(monkeypatch):
+def test_the_state_machine_is_deterministic(monkeypatch):
     seen = []
 
     class Watched(SwarmMachine):
@@ -148,9 +148,9 @@ def test_rules_and_invariants_can_be_added():
 
     error, _text = failure(Promising)
     assert "two" in str(error)
-    assert isinstance(remembered(), Promising)
-    assert "name two" in remembered().scenario_text("it", None)
-    assert "expect" not in remembered().scenario_text("it", None)  # it ends where it failed
+    assert isinstance(get_last_run(), Promising)
+    assert "name two" in get_last_run().scenario_text("it", None)
+    assert "expect" not in get_last_run().scenario_text("it", None)  # it ends where it failed
 
 
 class Shop(SwarmMachine):
@@ -171,8 +171,8 @@ class Shop(SwarmMachine):
 def test_a_stack_gets_its_replicas_back_at_the_end():
     machine = Shop()
     machine.form(seed=0)
-    machine.scale(which=0, replicas=5)
-    machine.update(which=0, image="app:2")
+    machine.scale(index=0, replicas=5)
+    machine.update(index=0, image="app:2")
     machine.advance("15s")
     assert machine.swarm.services["shop"]["replicas"] == 5
     machine.teardown()

@@ -14,9 +14,9 @@ import pytest
 
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft.plan import Plan
-from simswarm.testing.items import _seeds as seeds_of
-from simswarm.testing.items import _settings as settings_of
-from simswarm.testing.plugin import _marked as marked
+from simswarm.testing.items import _parse_seeds as seeds_of
+from simswarm.testing.items import _read_pytest_settings as settings_of
+from simswarm.testing.plugin import _get_marker_arguments as marked
 
 PLAIN = """
 simswarm: 1
@@ -183,7 +183,7 @@ def house(tmp_path_factory):
 
 
 def test_the_plugin_is_installed():
-    (found,) = [one for one in entry_points(group="pytest11") if one.name == "simswarm"]
+    (found,) = [point for point in entry_points(group="pytest11") if point.name == "simswarm"]
     assert found.value == "simswarm.testing.plugin"
 
 
@@ -217,7 +217,7 @@ def test_runs_are_not_shared_between_tests(house):
 
 
 @pytest.mark.slow
-def test_a_failure_says_what_it_was_how_to_repeat_it_and_how_to_look(house):
+def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house):
     path, again, look = house.three("test_web")
     assert "crash: {target: leader}" in (house.folder / path).read_text()
     assert shell(house.folder, f"simswarm run {path}").returncode == 0  # the assertion is pytest's
@@ -244,7 +244,7 @@ def test_the_smallest_example_of_a_property_is_saved(house):
 
 
 @pytest.mark.slow
-def test_the_report_lists_everything_that_did_not_hold(house):
+def test_the_report_lists_every_failure(house):
     bad, wrong = house.section("bad[seed4]"), house.section("wrong")
     assert "fail  a new leader: " in bad
     assert "(line 10)" in bad
@@ -387,5 +387,5 @@ def test_a_marker_without_names_is_refused():
         def iter_markers(self, name):
             yield pytest.mark.simswarm(5).mark
 
-    with pytest.raises(pytest.UsageError, match="takes names: managers=5"):
+    with pytest.raises(pytest.UsageError, match="takes only keyword arguments, such as managers=5"):
         marked(Marked())

@@ -12,7 +12,7 @@ import simswarm
 from simswarm.docker.client import UsageError
 from simswarm.files.yamltext import Document
 from simswarm.runner.cluster import NotConverged
-from simswarm.scenario.loading.write import as_file, flow
+from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.testing import RecordedCluster
 
@@ -135,11 +135,11 @@ VALUES = st.recursive(
 
 @given(VALUES)
 def test_every_value_reads_back(value):
-    text = f"it: {flow(value)}\n"
+    text = f"it: {format_flow_style(value)}\n"
     assert Document(text, "it.yaml").data["it"] == value
 
 
 @given(st.text("abc019:-+=./ #,{}[]&*!|>'\"%@`", max_size=10))
-def test_plain_texts_are_texts_to_our_own_reader(value):
-    data = Document(as_file({"title": value}), "it.yaml").data
+def test_plain_strings_read_back_as_strings(value):
+    data = Document(format_scenario_data({"title": value}), "it.yaml").data
     assert data["title"] == value

@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
 import simswarm
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.raft.raft import Raft
 from simswarm.testing import SETTINGS, faults, scenarios, simulate
 from simswarm.testing.machine import FAULT_ACTIONS
-from simswarm.testing.workload import final_commands, without_endless_updates
+from simswarm.testing.workload import build_final_commands, drop_updates_if_disk_is_lost
 
 QUIET = settings(
     database=None,
@@ -79,7 +79,7 @@ def test_each_kind_of_fault_is_drawn_alone_and_shrinks_to_one(kind):
 def test_scenarios_draw_every_form_of_fault(monkeypatch):
     forms = [form for of_kind in FORMS.values() for form in of_kind]
     drawn = set()
-    choice = Dice.choice
+    choice = RandomStream.choice
 
     def watched(form, *arguments):
         events = form(*arguments)
@@ -91,7 +91,7 @@ def test_scenarios_draw_every_form_of_fault(monkeypatch):
         chosen = choice(dice, options)
         return partial(watched, chosen) if chosen in forms else chosen
 
-    monkeypatch.setattr(Dice, "choice", watching_choice)
+    monkeypatch.setattr(RandomStream, "choice", watching_choice)
     strategy = scenarios(max_events=30, settle=None)
     with suppress(NoSuchExample):
         find(
@@ -151,19 +151,19 @@ def test_the_time_limit_allows_for_health_checks():
 
 def test_a_drain_that_arrives_after_its_undoing_is_undone_at_the_end():
     events = [{"at": "9s", "drain": "w1", "for": "5s"}, {"at": "20s", "drain": "w1", "for": "2s"}]
-    assert final_commands([], events) == [
+    assert build_final_commands([], events) == [
         {"docker": {"command": "node update --availability active w1", "retry": "1s"}}
     ]
 
 
-def test_services_are_not_changed_if_a_node_is_lost_for_ever():
+def test_services_are_not_changed_if_a_node_is_lost_permanently():
     update = {"at": "0s", "update": {"service": "s1", "force": True}}
     killed = {"at": "9s", "crash": {"target": "m1", "lose": "nothing"}}
     erased = {"at": "9s", "crash": {"target": "m1", "lose": "disk"}}
     corrupted = {"at": "9s", "disk": {"target": "m1", "corrupt": "1%"}}
-    assert without_endless_updates([update, killed]) == [update, killed]
+    assert drop_updates_if_disk_is_lost([update, killed]) == [update, killed]
     for lost in (erased, corrupted):
-        assert without_endless_updates([update, lost]) == [lost]
+        assert drop_updates_if_disk_is_lost([update, lost]) == [lost]
 
 
 def test_a_stack_that_fits_no_node_fails():
@@ -200,7 +200,7 @@ def test_wrong_arguments_are_refused_before_anything_is_drawn(tmp_path):
         scenarios(stack=tmp_path / "stack.yml")
     with pytest.raises(InvalidSpec, match=r"such as \[faults\.crash"):
         scenarios(faults=["crash"])
-    with pytest.raises(InvalidSpec, match="names of nodes"):
+    with pytest.raises(InvalidSpec, match="node names"):
         faults(["web"])
 
 

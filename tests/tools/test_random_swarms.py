@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from simswarm.testing.strategies import Drawn
+from simswarm.testing.strategies import GeneratedScenario
 from tools.random_swarms import Outcome, outcome, page
 
 PARTS = {
@@ -15,9 +15,9 @@ PARTS = {
 }
 
 
-def drawn(within: str) -> Drawn:
+def drawn(within: str) -> GeneratedScenario:
     converged = {"after": "healed", "within": within}
-    return Drawn({**PARTS, "expect": [{"converged": converged}]})
+    return GeneratedScenario({**PARTS, "expect": [{"converged": converged}]})
 
 
 def test_a_swarm_is_observed_beyond_its_time_limit():
@@ -34,7 +34,7 @@ def test_a_swarm_that_never_converges_is_reported(monkeypatch):
 
 def test_a_leader_that_needed_no_election_took_no_time():
     parts = {"cluster": PARTS["cluster"], "expect": [{"leader_elected": {"within": "5s"}}]}
-    assert outcome(Drawn(parts)).measured == 0
+    assert outcome(GeneratedScenario(parts)).measured == 0
 
 
 def test_the_page_counts_what_was_wrong():

@@ -8,7 +8,7 @@ from importlib.util import find_spec
 
 import pytest
 
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from tools.origin import ROOT, written_by
 
 RESULTS = ROOT / "results"
@@ -16,7 +16,7 @@ INDEX = RESULTS / "README.md"
 PAGES = sorted(set(RESULTS.rglob("*.md")) - {INDEX})
 ORIGIN = re.compile(
     r"(?:Written|Measured) by `(?:make \w+|python -m (\S+)[^`]*)` at commit `[0-9a-f]{8,}` "
-    r"\((?:before )?engine \d+"
+    r"\((?:before )?model version \d+"
 )
 
 
@@ -48,10 +48,15 @@ def test_the_origin_admits_an_unknown_commit_and_uncommitted_code(tmp_path, monk
         return subprocess.check_output(command, cwd=tmp_path, text=True).strip()
 
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
-    assert written_by("x", tmp_path) == f"Written by `x` at an unknown commit (engine {ENGINE})"
+    assert (
+        written_by("x", tmp_path)
+        == f"Written by `x` at an unknown commit (model version {MODEL_VERSION})"
+    )
     git("init", "--quiet")
     git("commit", "--quiet", "--allow-empty", "--no-gpg-sign", "--message", "Begin")
-    start = f"Written by `x` at commit `{git('rev-parse', 'HEAD')[:8]}` (engine {ENGINE}"
+    start = (
+        f"Written by `x` at commit `{git('rev-parse', 'HEAD')[:8]}` (model version {MODEL_VERSION}"
+    )
     (tmp_path / "page.md").touch()
     assert written_by("x", tmp_path) == f"{start})"
     (tmp_path / "tools").mkdir()

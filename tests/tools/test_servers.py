@@ -1,9 +1,9 @@
-"""Simulated requests fare as recorded requests to nginx in a real swarm did."""
+"""Simulated requests have the same outcomes as recorded requests to nginx in a real swarm."""
 
 import pytest
 from msgspec.structs import replace
 
-from tools.servers.__main__ import REASONS, judge, section
+from tools.servers.__main__ import REASONS, compare_case, section
 from tools.servers.cases import CASES, Cut, load
 from tools.servers.facts import compare
 from tools.servers.simulate import simulate
@@ -16,7 +16,7 @@ def differences(rows) -> set[str]:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_a_case_differs_from_its_recording_only_for_known_reasons(name):
-    rows = judge(name, seeds=6 if isinstance(CASES[name], Cut) else 3)
+    rows = compare_case(name, seeds=6 if isinstance(CASES[name], Cut) else 3)
     assert rows
     known = {fact for case, fact in REASONS if case == name}
     assert differences(rows) <= known, section(name, rows)
@@ -44,13 +44,15 @@ def test_lost_packets_are_sent_again_at_the_recorded_times(name, flow):
     def delays(run) -> list[float]:
         """Return the distinct durations of delayed requests; those within 20 % count as one."""
         found = [0.1]
-        for duration in sorted(one.duration for one in run.requests if one.flow == flow):
+        for duration in sorted(
+            request.duration for request in run.requests if request.flow == flow
+        ):
             if duration > 1.2 * found[-1]:
                 found.append(duration)
         return found[1:]
 
     runs = (simulate(CASES[name], seed) for seed in range(1, 10))
-    unharmed = next(run for run in runs if {one.outcome for one in run.requests} == {"ok"})
+    unharmed = next(run for run in runs if {request.outcome for request in run.requests} == {"ok"})
     for real in load(name).runs:
         assert len(delays(real)) >= 3
         assert delays(unharmed) == pytest.approx(delays(real), rel=0.1)

@@ -1,4 +1,4 @@
-"""The run on a stock kernel excuses requests that were sent too late, and nothing else."""
+"""The run on a stock kernel exempts only requests that were sent too late."""
 
 import pytest
 
@@ -16,7 +16,7 @@ from tools.stock_kernel.__main__ import has_worked
         ("fail", "1 failed request (at most 0)", "", False),
     ],
 )
-def test_a_way_works_if_enough_requests_were_sent_and_none_failed(verdict, message, lost, works):
+def test_a_path_works_if_enough_requests_were_sent_and_none_failed(verdict, message, lost, works):
     expectations = [{"verdict": verdict, "message": message}]
     result = {"verdict": verdict, "live": {"undecided": lost}, "expectations": expectations}
     assert has_worked(result) is works

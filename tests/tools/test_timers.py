@@ -4,21 +4,21 @@ from dataclasses import replace
 
 import pytest
 
-from tools.timers import TIMERS, judge, run_chunk, split_share, unknown_down
+from tools.timers import TIMERS, compare_with_rule, run_chunk, split_share, unknown_down
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", range(len(TIMERS)))
 def test_timer_follows_its_rule(number: int) -> None:
-    assert judge(run_chunk(number, range(1, 13)), TIMERS[number])["follows"]
+    assert compare_with_rule(run_chunk(number, range(1, 13)), TIMERS[number])["follows"]
 
 
 def test_timer_that_follows_another_rule_is_caught() -> None:
     values = run_chunk(0, range(1, 13))
-    assert not judge(values, replace(TIMERS[0], rule=unknown_down))["follows"]
-    assert not judge([value + 4 for value in values], TIMERS[0])["follows"]
+    assert not compare_with_rule(values, replace(TIMERS[0], rule=unknown_down))["follows"]
+    assert not compare_with_rule([value + 4 for value in values], TIMERS[0])["follows"]
     restarts = run_chunk(3, [1])
-    assert not judge([value + 0.1 for value in restarts], TIMERS[3])["follows"]
+    assert not compare_with_rule([value + 0.1 for value in restarts], TIMERS[3])["follows"]
 
 
 def test_one_first_vote_in_ten_is_refused() -> None:

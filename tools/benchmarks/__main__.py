@@ -1,6 +1,6 @@
 """Runs all benchmarks, or the named ones: `python -m tools.benchmarks [NAME…]` (`make bench`).
 
-Without names, the results are also written to `results/`; with names, only to the folder in
+Without names, the results are also written to `results/`; with names, only to the directory in
 `--out`.
 """
 
@@ -53,10 +53,10 @@ def _log(line: str) -> None:
 def main() -> None:
     """Run the command."""
     parser = argparse.ArgumentParser(prog="python -m tools.benchmarks", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"of {', '.join(NAMES)}")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"any of {', '.join(NAMES)}")
     parser.add_argument("--rounds", type=int, default=ROUNDS)
-    parser.add_argument("--tiny", action="store_true", help="small swarms, to test the code")
-    parser.add_argument("--out", type=Path, help="folder to write benchmarks.json and .md to")
+    parser.add_argument("--tiny", action="store_true", help="use small swarms, as a smoke test")
+    parser.add_argument("--out", type=Path, help="directory to write benchmarks.json and .md to")
     options = parser.parse_args()
     if unknown := [name for name in options.names if name not in NAMES]:
         parser.error(f"no benchmark {unknown[0]!r}; there are {', '.join(NAMES)}")

@@ -1,14 +1,14 @@
-"""Hunts the correct code many times: every violation is a false alarm or an unknown bug.
+"""Fuzzes the code without planted bugs, so every violation is a false alarm or an unknown bug.
 
     python -m tools.benchmarks.alarms control-plane --hunts 10000
     python -m tools.benchmarks.alarms consensus --hunts 100000
 
 It uses two processes (`-j`) and prints its progress every 30 s. A journal for each version of the
-code records finished hunts, so the same command continues after Ctrl-C. Every alarm is printed at
+code records finished hunts, so the same command resumes after Ctrl-C. Every alarm is printed at
 once, with the command that reduces it. The exit code is 1 if there was an alarm. With `--first`,
 several machines can share the seeds.
 
-Not here: how fast planted bugs are found (`detection`).
+The time to find planted bugs is measured in `detection.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pathlib import Path
 
 from simswarm.hunt.search import Search, Totals
 from simswarm.hunt.target import Target
-from simswarm.runner.executor import Workers, process_pool
+from simswarm.runner.executor import Workers, create_process_pool
 from tools.benchmarks.catalogues import CONTROLS
 from tools.benchmarks.running import ROOT
 
@@ -101,15 +101,15 @@ def main() -> int:
     parser.add_argument("target", choices=tuple(TARGETS))
     parser.add_argument("--hunts", type=int, default=1000, metavar="N", help="number of seeds")
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed")
-    parser.add_argument("-j", "--jobs", type=int, default=2, help="processes")
+    parser.add_argument("-j", "--jobs", type=int, default=2, help="number of worker processes")
     parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "alarms")
     args = parser.parse_args()
-    workers = process_pool(args.jobs)
+    workers = create_process_pool(args.jobs)
     try:
         folder = args.journal / code_hash()
         return 1 if hunt(args.target, args.hunts, folder, workers, _log, args.first) else 0
     except KeyboardInterrupt:
-        _log("stopped; the same command continues")
+        _log("interrupted; run the same command to resume")
         return 130
     finally:
         workers.shutdown(wait=False, cancel_futures=True)

@@ -34,7 +34,7 @@ TOLERANCE = 0.20
 _PACKAGE = str(Path(simswarm.__file__).parent)
 _INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
 Work = Callable[[], int]
-"""Does the work of a case and returns its number of events."""
+"""A function that runs a benchmark case and returns its number of events."""
 
 
 def _swarm(name: str, seconds: int, tasks: int = 0) -> Work:

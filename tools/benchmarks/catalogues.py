@@ -4,8 +4,8 @@
 
 To add a catalogue, add an entry to `CATALOGUES`; searches, journal and pages need no change.
 
-Not here: the bugs (`simswarm/hunt/mutants/`, `tests/hunt/swarm_mutants/`), the searches
-(`detection`).
+The bugs are defined in `simswarm/hunt/mutants/` and `tests/hunt/swarm_mutants/`. The searches are
+implemented in `detection.py`.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from simswarm.hunt.mutants import MUTANTS, Mutant
 from simswarm.hunt.raft.draw import PROFILES
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
 from simswarm.hunt.swarm.states import ALL_STATES
-from simswarm.hunt.swarm.target import Swarm
-from simswarm.hunt.target import Managers, Target
+from simswarm.hunt.swarm.target import SwarmTarget
+from simswarm.hunt.target import ManagersTarget, Target
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.shipped import find_scenario
 from tests.hunt.swarm_mutants import SWARM_MUTANTS
 
 PARTS = ("main", "uniform", "client")
 """Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of
-clients' answers only."""
+client responses only."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Catalogue:
 
     @property
     def slug(self) -> str:
-        """The name in options and file names."""
+        """The catalogue's name as used in command-line options and file names."""
         return self.name.replace(" ", "-")
 
 
@@ -56,11 +56,11 @@ CONSENSUS = Catalogue(
     "consensus",
     MUTANTS,
     {
-        "main": lambda bug: Managers("swarm", bug),
-        "uniform": lambda bug: Managers("uniform", bug),
-        "client": lambda bug: Managers("swarm", bug, "client"),
+        "main": lambda bug: ManagersTarget("swarm", bug),
+        "uniform": lambda bug: ManagersTarget("uniform", bug),
+        "client": lambda bug: ManagersTarget("swarm", bug, "client"),
     },
-    {profile: Managers(profile) for profile in PROFILES},
+    {profile: ManagersTarget(profile) for profile in PROFILES},
     FAULT_KINDS,
     PROBES,
 )
@@ -69,7 +69,7 @@ CONSENSUS = Catalogue(
 def _swarm(bug: str) -> Target:
     """Return the swarm in which bugs of the control plane and of gossip are hunted."""
     scenario = load_scenario(find_scenario("control-plane"), {"x-mutant": bug} if bug else {})
-    return Swarm(lock(scenario))
+    return SwarmTarget(format_locked_scenario(scenario))
 
 
 CONTROL_PLANE = Catalogue(

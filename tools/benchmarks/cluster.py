@@ -160,7 +160,7 @@ def measure(case: Case) -> Figures:
     world.run(end)
     cpu = process_time() - began
     if problems := swarm.problems():
-        raise RuntimeError(f"{case.name}: an invariant is broken: {problems[0]}")
+        raise RuntimeError(f"{case.name}: an invariant was violated: {problems[0]}")
     return Figures(
         case.name,
         world.digest,
@@ -203,7 +203,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Measure one swarm.")
     parser.add_argument("case", choices=[case.name for case in CASES])
     parser.add_argument(
-        "--tiny", action="store_true", help="a few simulated seconds, to test the code"
+        "--tiny", action="store_true", help="simulate only a few seconds, as a smoke test"
     )
     options = parser.parse_args()
     pin()

@@ -1,7 +1,6 @@
-"""The part of the page on detection power about the correct code: false alarms, and the faults that
-occurred.
+"""Formats the control section of a detection-power page: hunts of the code without planted bugs.
 
-Not here: the hunts (`detection`).
+The section lists false alarms and the faults that occurred. The hunts are run by `detection.py`.
 """
 
 from __future__ import annotations
@@ -9,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN
 from tools.benchmarks.catalogues import Catalogue
 from tools.benchmarks.journal import Journal
 from tools.benchmarks.survival import upper_bound
@@ -19,7 +18,7 @@ SECOND = 1_000_000_000
 
 @dataclass
 class Hunts:
-    """Some hunts of the correct code."""
+    """Totals over the control hunts of one profile."""
 
     runs: int = 0
     cpu: float = 0.0
@@ -89,7 +88,7 @@ class Control:
         cpu = sum(hunts.cpu for hunts in self.profiles.values())
         return [
             f"- the correct code: **false alarms: {len(self.alarms)} in {self.runs:,} hunts** over "
-            f"all profiles: below {bound:.1e} a hunt (95 %). A hunt takes "
+            f"all profiles: below {bound:.1e} per hunt (95 %). A hunt takes "
             f"{1000 * cpu / self.runs:.1f} ms of CPU."
         ]
 
@@ -100,12 +99,12 @@ class Control:
         lines = [
             "### The correct code",
             "",
-            "| profile | hunts | violations | held | not recoverable | unknown | CPU ms a hunt "
-            "| steps a hunt | simulated s a CPU s |",
+            "| profile | hunts | violations | passed | not recoverable | unknown | CPU ms per hunt "
+            "| steps per hunt | simulated s per CPU s |",
             "| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |",
         ]
         for profile, hunts in self.profiles.items():
-            verdicts = [hunts.verdicts.get(name, 0) for name in (HELD, NOT_RECOVERABLE, UNKNOWN)]
+            verdicts = [hunts.verdicts.get(name, 0) for name in (PASSED, NOT_RECOVERABLE, UNKNOWN)]
             cells = [
                 profile,
                 f"{hunts.runs:,}",
@@ -123,8 +122,8 @@ class Control:
         lines = [
             "### Faults and probes in these hunts",
             "",
-            "In how many hunts each kind of fault did something, and each probe was true at some "
-            "moment. None may be zero.",
+            "The number of hunts in which each kind of fault took effect, and in which each probe "
+            "was true at least once. No count may be zero.",
             "",
             "| fault | hunts | | probe | hunts |",
             "| --- | ---: | --- | --- | ---: |",

@@ -1,4 +1,4 @@
-"""Measures how well hunts find planted bugs, and how often they report the correct code.
+"""Measures how well hunts find planted bugs, and how often they raise false alarms.
 
     python -m tools.benchmarks.detection [--cpu 60] [--repeats 1] [-j 2]
         the planted bugs of consensus
@@ -11,16 +11,17 @@
 
     main       every planted bug, one search or more with different seeds and all checks
     uniform    the same with uniform random faults, for comparison
-    client     the same with checks of clients' answers only, for comparison
+    client     the same with checks of client responses only, for comparison
     shrink     the first failure for each bug, reduced: its size, and whether all of it is necessary
     control    the correct code: counts false alarms, and the faults that occurred
 
 A search ends when it finds something or has used its CPU seconds. A journal records finished work,
-so the command continues after an interruption, and with a larger budget it continues the searches
+so the command resumes after an interruption, and with a larger budget it continues the searches
 that found nothing. Violations that the correct code shows, too, don't count as found. The command
 fails if there is a false alarm, or if some kind of fault or probe never occurred.
 
-Not here: bugs and targets (`catalogues`), estimates (`survival`), pages (`detectionpage`).
+Bugs and targets are listed in `catalogues.py`. `survival.py` computes the estimates, and
+`detectionpage.py` writes the pages.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from typing import Any
 
 from simswarm.hunt.mutants import Mutant
 from simswarm.hunt.target import Target
-from simswarm.runner.executor import process_pool
+from simswarm.runner.executor import create_process_pool
 from tools.benchmarks.catalogues import BUGS, CATALOGUES, CONTROLS, PARTS
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal, Line
@@ -76,7 +77,7 @@ def probe(
     """
     begun = time.process_time()
     tried = 0
-    for seed, outcome in target.outcomes(range(first, first + max_seeds)):
+    for seed, outcome in target.run_seeds(range(first, first + max_seeds)):
         tried += 1
         spent = time.process_time() - begun
         if outcome.violated:
@@ -88,7 +89,7 @@ def probe(
 
 @dataclass(frozen=True)
 class Job:
-    """A piece of work for one process."""
+    """A unit of work for one worker process."""
 
     part: str
     mutant: str = ""
@@ -100,7 +101,7 @@ class Job:
 
     @property
     def key(self) -> tuple[str, str, int]:
-        """Identifies the search that a journal line belongs to."""
+        """The key of the search that the job's journal line belongs to."""
         return self.part, self.mutant, self.repeat
 
 
@@ -156,7 +157,7 @@ def _control(job: Job) -> Line:
     steps = simulated = 0
     begun = time.process_time()
     target = CONTROLS[job.profile].control[job.profile]
-    for seed, outcome in target.outcomes(range(job.first, job.first + job.count)):
+    for seed, outcome in target.run_seeds(range(job.first, job.first + job.count)):
         verdicts[outcome.verdict] = verdicts.get(outcome.verdict, 0) + 1
         steps += outcome.steps
         simulated += outcome.at
@@ -247,7 +248,7 @@ class JobRunner:
 
     @property
     def late(self) -> bool:
-        """Return True after the time limit."""
+        """Return True if the time limit has expired."""
         return time.monotonic() >= self._until
 
 
@@ -259,7 +260,7 @@ def main() -> int:
     if not args.only:
         args.only = list(catalogue.control if args.control else catalogue.bugs)
     if not args.page:
-        pool = process_pool(args.jobs)
+        pool = create_process_pool(args.jobs)
         until = time.monotonic() + args.minutes * 60
         with pool:
             runner = JobRunner(journal, pool, pool.count, until)
@@ -286,9 +287,11 @@ def _options() -> argparse.Namespace:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--cpu", type=float, default=60.0, help="CPU-seconds of a main search")
-    parser.add_argument("--cpu-others", type=float, default=3.0, help="of the other searches")
-    parser.add_argument("--repeats", type=int, default=1, help="main searches for each bug")
+    parser.add_argument("--cpu", type=float, default=60.0, help="CPU seconds per main search")
+    parser.add_argument(
+        "--cpu-others", type=float, default=3.0, help="CPU seconds per uniform or client search"
+    )
+    parser.add_argument("--repeats", type=int, default=1, help="number of main searches per bug")
     parser.add_argument(
         "--only", nargs="*", default=[], metavar="ID", help="only these bugs or profiles"
     )
@@ -296,13 +299,17 @@ def _options() -> argparse.Namespace:
         "--catalogue", choices=[known.slug for known in CATALOGUES], default=CATALOGUES[0].slug
     )
     parser.add_argument("--parts", nargs="*", default=list(PARTS), choices=PARTS)
-    parser.add_argument("--equivalent", action="store_true", help="also bugs that can't be found")
     parser.add_argument(
-        "--control", type=int, default=0, metavar="N", help="N hunts of the correct code"
+        "--equivalent", action="store_true", help="include equivalent (undetectable) bugs"
+    )
+    parser.add_argument(
+        "--control", type=int, default=0, metavar="N", help="run N hunts of the correct code"
     )
     parser.add_argument("--page", action="store_true", help="only write the pages")
-    parser.add_argument("--minutes", type=float, default=1e9, help="start no work after this time")
-    parser.add_argument("-j", "--jobs", type=int, default=1, help="processes")
+    parser.add_argument(
+        "--minutes", type=float, default=1e9, help="start no new job after this many minutes"
+    )
+    parser.add_argument("-j", "--jobs", type=int, default=1, help="number of worker processes")
     parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "detection.jsonl")
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     return parser.parse_args()

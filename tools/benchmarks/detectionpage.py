@@ -1,6 +1,6 @@
-"""Writes the page on a catalogue of planted bugs: results/detection-power-NAME.{md,csv,png}.
+"""Writes the report for a catalogue of planted bugs: results/detection-power-NAME.{md,csv,png}.
 
-Not here: the measurements (`detection`), estimates (`survival`).
+The measurements come from `detection.py`, and the estimates from `survival.py`.
 """
 
 from __future__ import annotations
@@ -106,8 +106,9 @@ def _picture(rows: Sequence[Row], path: Path) -> None:
 
 
 def _safety(rows: Sequence[Row]) -> list[Row]:
-    """Return the safety bugs, to which the published target applies: those that are always wrong,
-    and those that are wrong sometimes."""
+    """Return the safety bugs, both permanent and intermittent; the published target applies to
+    them.
+    """
     return [row for row in rows if row.counts and row.mutant.is_safety and not row.mutant.is_rare]
 
 
@@ -150,14 +151,14 @@ def _chapter(rows: Sequence[Row], control: Control) -> list[str]:
         "",
         "Each row shows the number of searches that found the bug, and the violated invariant; the "
         "mean CPU-seconds and hunts until then with their 95 % interval, including searches that "
-        "found nothing; the findings with checks of clients' answers alone, and with uniform "
+        "found nothing; the findings with only the checks of client responses, and with uniform "
         "faults; and for the first failure the number of faults before and after it was reduced, "
         "and how many of the remaining ones are necessary.",
         "",
         *_table([row for row in counted if not row.mutant.is_rare]),
-        "### Wrong one time in a hundred",
+        "### Intermittent bugs",
         "",
-        "The same bugs, but only about one call in a hundred is wrong.",
+        "The same bugs, triggered in only about one call in a hundred.",
         "",
         *_table([row for row in counted if row.mutant.is_rare]),
         *_missed(counted),
@@ -206,7 +207,7 @@ def _cut_short(rows: Sequence[Row]) -> str:
     if not early:
         return ""
     return (
-        f" Of the others {len(early)} were not looked for that long: the search was stopped after "
+        f" Of the others, {len(early)} had a shorter search: it was stopped after "
         f"{_number(min(early))} to {_number(max(early))} CPU-seconds."
     )
 
@@ -215,7 +216,8 @@ def _budgets(rows: Sequence[Row]) -> list[str]:
     lines = [
         "### By budget",
         "",
-        "Share of searches for safety bugs that have found theirs (Kaplan-Meier, 95 % interval).",
+        "Share of searches for safety bugs that have found their bug (Kaplan-Meier, 95 % "
+        "interval).",
         "",
         "| | searches | " + " | ".join(f"{budget} s" for budget in BUDGETS) + " |",
         "| --- | ---: |" + " ---: |" * len(BUDGETS),
@@ -236,7 +238,8 @@ def _budgets(rows: Sequence[Row]) -> list[str]:
 
 def _table(rows: Sequence[Row]) -> list[str]:
     lines = [
-        "| id | planted bug | found by | found | CPU-seconds | hunts | clients alone | uniform "
+        "| id | planted bug | found by | found | CPU-seconds | hunts | client checks only | "
+        "uniform "
         "| faults | necessary |",
         "| --- | --- | --- | ---: | ---: | ---: | ---: | ---: | --- | --- |",
     ]
@@ -272,8 +275,8 @@ def _missed(rows: Iterable[Row]) -> list[str]:
     missed = [row for row in rows if row.found("main") < len(row.parts["main"])]
     lines = ["### Missed", ""]
     if not missed:
-        return [*lines, "Nothing: every search found its bug.", ""]
-    lines += ["Searches that ended without a finding, and what they spent.", ""]
+        return [*lines, "Every search found its bug.", ""]
+    lines += ["Searches that ended without finding their bug, and the budget that they used.", ""]
     for row in missed:
         failed = [search for search in row.parts["main"] if not search.found]
         spent = ", ".join(f"{search.cpu:.0f} s ({search.runs:,} hunts)" for search in failed)
@@ -291,9 +294,9 @@ def _equivalent(rows: Iterable[Row]) -> list[str]:
     for row in rows:
         if row.mutant.equivalent:
             runs = sum(search.runs for search in row.parts["main"])
-            looked = f" Looked for all the same in {runs:,} hunts." if runs else ""
+            looked = f" Searched for anyway in {runs:,} hunts." if runs else ""
             if row.found("main"):
-                looked += " **Found: the argument is wrong.**"
+                looked += " **Found, so this reasoning is wrong.**"
             lines.append(
                 f"- {row.mutant.id}, {row.mutant.mutation}: {row.mutant.equivalent}.{looked}"
             )

@@ -6,7 +6,7 @@
 
 Without `--swarm` the nodes only gossip (`sim/gossip_group.py`). With it they are a whole swarm in
 which a service with a published port grows by one task a second. Forming isn't measured. The sizes
-take turns, so that a change of the machine's load affects all of them.
+are measured alternately, so that a change in the machine's load affects all of them.
 
 The floor is the cost of the same messages and timers if the nodes did nothing: one callback of the
 kernel and one step of the digest for each. Faster gossip code can't go below it.
@@ -31,11 +31,11 @@ from tools.benchmarks.machine import bare_calls, max_rss
 from tools.papers.experiment import table
 
 WARM_UP = 4
-"""Seconds until the queues are as full as they get."""
+"""Seconds until the gossip queues reach their steady-state length."""
 SAMPLE = 256
 """The floor repeats this many contents: all of them wouldn't fit into the processor's cache."""
 Step: TypeAlias = tuple[Instant, Delivery | str]
-"""A message that arrives, or the name of a node whose timer goes off."""
+"""A message that arrives, or the name of a node whose timer fires."""
 
 
 class Cost(NamedTuple):
@@ -70,13 +70,15 @@ class _Recorder(Digest):
 
 
 class Group:
-    """Nodes that only gossip."""
+    """A group of nodes that run only the gossip protocol."""
 
     def __init__(self, nodes: int, peers: int) -> None:
         self._group = group = _TimedGroup(nodes, 1, peers=peers, digest=True)
         self._nodes, self._peers = nodes, peers
         self._run(WARM_UP)
-        assert sum(news.key == "key0" for news in group.entry_news) == peers - 1, "entries spread"
+        assert sum(news.key == "key0" for news in group.entry_changes) == peers - 1, (
+            "entries spread"
+        )
         digest, recorder = group.digest, _Recorder()
         group.digest = recorder
         self._run(1)
@@ -89,7 +91,7 @@ class Group:
         """The times of one second's steps, with a sample of their contents."""
 
     def cost(self, seconds: int) -> Cost:
-        """Measure the next seconds."""
+        """Simulate `seconds` more seconds and return their CPU cost."""
         self._group.syncs, began = 0.0, process_time()
         self._run(seconds)
         between = process_time()
@@ -105,7 +107,7 @@ class Group:
 
 
 class Swarm:
-    """A whole swarm."""
+    """A complete swarm, with managers and a service, for the gossip benchmark."""
 
     def __init__(self, nodes: int) -> None:
         self._swarm = simswarm.Cluster(managers=1, workers=nodes - 1, seed=1, gossip=True)
@@ -115,7 +117,7 @@ class Swarm:
         self.cost(WARM_UP)
 
     def cost(self, seconds: int) -> Cost:
-        """Measure the next seconds."""
+        """Simulate `seconds` more seconds and return their CPU cost."""
         began = process_time()
         for _ in range(seconds):
             self._replicas += 1
@@ -161,7 +163,7 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--nodes", type=int, nargs="+", default=[100, 1000])
-    parser.add_argument("--seconds", type=int, default=3, help="simulated in each round")
+    parser.add_argument("--seconds", type=int, default=3, help="simulated seconds per round")
     parser.add_argument("--rounds", type=int, default=8)
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--peers", type=int, help="nodes on the network; default: all")

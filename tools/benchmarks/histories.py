@@ -1,14 +1,14 @@
-"""Runs the linearizability checker on recorded histories with known answers.
+"""Runs the linearizability checker on recorded histories with known verdicts.
 
-    python -m tools.benchmarks.histories DIR [--steps N] [--ndjson FOLDER]
+    python -m tools.benchmarks.histories DIR [--steps N] [--ndjson OUT]
 
 Reads two kinds of files in DIR, as in the test data of the Porcupine checker:
 
 - `*.log`, Jepsen's: `process :type :op value`, for one register that starts as nil. `:invoke`
   starts an operation, `:ok` ends it, `:fail` means that it had no effect (a failed cas saw another
   value; other operations are left out), `:info` that its outcome is unknown.
-- `c10-*.txt`: `{:process 9, :type :invoke, :f :append, :key "0", :value "x"}`, for texts that start
-  empty, with get, put and append.
+- `c10-*.txt`: `{:process 9, :type :invoke, :f :append, :key "0", :value "x"}`, for strings that
+  start empty, with get, put and append.
 
 The line number is the time. The command prints a table of verdicts and CPU seconds. If DIR contains
 an `expected.csv` (columns file, verdict), it compares the verdicts, and ends with code 1 if one
@@ -89,7 +89,7 @@ def jepsen(text: str) -> Iterator[Event]:
             continue
         found = JEPSEN.search(line)
         if found is None:
-            raise BadLog(f"{number}: not `process :type :op value`: {line.strip()[:60]}")
+            raise BadLog(f"{number}: expected `process :type :op value`, found {line.strip()[:60]}")
         process, kind, op, value = found.groups()
         yield Event(number, int(process), kind, op, "register", _jepsen_value(value))
 
@@ -103,20 +103,22 @@ def _jepsen_value(text: str) -> Any:
 
 
 def keyed(text: str) -> Iterator[Event]:
-    """Parse the lines of a log with texts by key."""
+    """Parse the lines of a log of a key-value store with string values."""
     for number, line in enumerate(text.splitlines(), 1):
         if not line.strip():
             continue
         found = KEYED.match(line)
         if found is None or found[3] not in KEYED_OPS:
-            raise BadLog(f"{number}: not `{{:process …, :value …}}`: {line.strip()[:60]}")
+            raise BadLog(
+                f"{number}: expected `{{:process …, :value …}}`, found {line.strip()[:60]}"
+            )
         process, kind, op, key, value = found.groups()
         plain = None if value == "nil" else value[1:-1]
         yield Event(number, int(process), kind, KEYED_OPS[op], key, plain)
 
 
 def operations(events: Iterator[Event]) -> Iterator[Operation]:
-    """Pair starts and ends to operations."""
+    """Pair invocations with their completions to form operations."""
     pending: dict[int, Event] = {}
     for event in events:
         if event.type == "invoke":
@@ -124,7 +126,7 @@ def operations(events: Iterator[Event]) -> Iterator[Operation]:
             continue
         invocation = pending.pop(event.process, None)
         if invocation is None or invocation.op != event.op:
-            raise BadLog(f"{event.line}: ends what process {event.process} did not start")
+            raise BadLog(f"{event.line}: process {event.process} has no operation to complete")
         if event.type == "info":
             yield _operation(invocation, None)
         elif event.type == "ok" or event.op == "cas":
@@ -160,7 +162,7 @@ def expected_verdicts(folder: Path) -> dict[str, str]:
 
 
 def measure(folder: Path, steps: int, ndjson: Path | None = None) -> list[Row]:
-    """Check every history in a folder."""
+    """Check every history in a directory."""
     known = expected_verdicts(folder)
     rows: list[Row] = []
     for path in sorted((*folder.glob("*.log"), *folder.glob("c10-*.txt"))):
@@ -209,7 +211,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         "--steps", type=int, default=STEPS, help="maximum number of search steps per history"
     )
     parser.add_argument(
-        "--ndjson", type=Path, metavar="FOLDER", help="folder for the converted histories"
+        "--ndjson", type=Path, metavar="OUT", help="directory for the converted histories"
     )
     args = parser.parse_args(arguments)
     try:
@@ -218,7 +220,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stderr.write(f"{error}\n")
         return 2
     if not rows:
-        sys.stderr.write(f"{args.folder}: no *.log and no c10-*.txt\n")
+        sys.stderr.write(f"{args.folder}: found no *.log or c10-*.txt files\n")
         return 2
     sys.stdout.write(table(rows) + "\n")
     return 0 if all(row.agrees for row in rows) else 1

@@ -1,6 +1,6 @@
 """Tests live runs on a failing machine: no verdict may be wrong, and most runs should have one.
 
-    python -m tools.benchmarks.hostfaults [--runs 100] [-j 4]      continues after an interruption
+    python -m tools.benchmarks.hostfaults [--runs 100] [-j 4]      resumes after an interruption
     python -m tools.benchmarks.hostfaults --page                   only write the page
 
 Each run is a `simswarm live run` of 20 s with five nodes and without Docker. During the run, one
@@ -102,7 +102,7 @@ class Outcome:
     """Nodes whose traces end before the run, without a crash."""
 
     def problems(self) -> Iterator[str]:
-        """Return what is wrong with this run."""
+        """Yield a message for each problem with this run."""
         if self.verdict in ("pass", "fail"):
             if self.unobserved:
                 yield f"{self.verdict} although {', '.join(self.unobserved)} was not observed"
@@ -126,7 +126,7 @@ def draw(number: int) -> Case:
 
 
 def run(case: Case, folder: Path) -> Outcome:
-    """Run a case in a folder of its own, which is removed afterwards."""
+    """Run a case in its own directory, which is removed afterwards."""
     disk = folder / "disk"
     disk.mkdir(parents=True)
     _mount(case.fault, folder, disk)
@@ -157,7 +157,7 @@ def _simswarm(*arguments: str) -> list[str]:
 
 
 def _inject(case: Case, state: StateFolder, process: subprocess.Popen[bytes]) -> None:
-    """Wait until the right time, then cause the fault."""
+    """Wait until the fault is due, then inject it."""
     while not (state.exists and state.load().origin):
         if process.poll() is not None:
             return
@@ -173,7 +173,8 @@ def _inject(case: Case, state: StateFolder, process: subprocess.Popen[bytes]) ->
         case "slow disk":
             _freeze(state.root, case.lasts)
         case "no descriptors":
-            pids += [process.pid] * (len(case.nodes) > 1)
+            if len(case.nodes) > 1:
+                pids.append(process.pid)
             _limit_descriptors(pids, case.lasts)
         case "killed process":
             for pid in pids:
@@ -331,8 +332,7 @@ def problems(outcomes: Sequence[Outcome]) -> list[str]:
 
 
 def _short(outcomes: Sequence[Outcome]) -> tuple[int, int]:
-    """Return the number of runs with a short fault that have a verdict, and the number of all of
-    them."""
+    """Return how many runs with a short fault have a verdict, and how many such runs there are."""
     short = [outcome for outcome in outcomes if outcome.case.is_short]
     return sum(outcome.verdict in ("pass", "fail") for outcome in short), len(short)
 
@@ -343,13 +343,14 @@ def page(outcomes: Sequence[Outcome]) -> str:
     wrong = problems(outcomes)
     machine = describe()
     lines = [
-        "# Live runs on a machine that fails",
+        "# Live runs on a failing machine",
         "",
-        f"{len(outcomes)} live runs of 20 s, five nodes each, without Docker; during each, one "
-        "thing happens to the machine. Half of the scenarios fail on a healthy machine.",
+        f"{len(outcomes)} live runs of 20 s, five nodes each, without Docker; one fault is "
+        "injected into the machine during each run. Half of the scenarios fail on a healthy "
+        "machine.",
         "",
         f"**{len(wrong)} problems.** Of {short} runs whose fault ended within {SHORT:.0f} s (full "
-        f"disks left out), {decided} have a verdict; at least {WANTED_SHARE:.0%} must.",
+        f"disks excluded), {decided} have a verdict; at least {WANTED_SHARE:.0%} must.",
         "",
         "| fault | runs | pass | fail | undecided | no result |",
         "| --- | ---: | ---: | ---: | ---: | ---: |",
@@ -360,9 +361,9 @@ def page(outcomes: Sequence[Outcome]) -> str:
         lines.append(f"| {fault} | {len(verdicts)} | {' | '.join(map(str, counts))} |")
     lines += [
         "",
-        "A problem is: a verdict although a node's trace ends before the run without a recorded "
-        "crash; a verdict that a healthy machine doesn't give; an undecided run that doesn't name "
-        "its cause.",
+        "The following count as problems: a verdict although a node's trace ends before the run "
+        "without a recorded crash; a verdict that differs from the verdict on a healthy machine; "
+        "an undecided run that doesn't name its cause.",
         *(["", *(f"- {problem}" for problem in wrong)] if wrong else []),
         "",
         f"{written_by('python -m tools.benchmarks.hostfaults')} on {machine['cores']} cores "

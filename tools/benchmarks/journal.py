@@ -1,7 +1,7 @@
-"""The journal of a long measurement: one line of JSON for each finished piece of work.
+"""A journal that makes long measurements resumable, with one line of JSON per finished job.
 
 Invariants:
-    I1. A line stands for finished work. Interrupted work, or an incomplete line, is repeated.
+    I1. A line represents finished work. Interrupted work, or an incomplete line, is repeated.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Searched:
 
 
 class Journal:
-    """The finished work."""
+    """The results of the finished jobs of a measurement."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

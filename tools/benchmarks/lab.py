@@ -1,8 +1,8 @@
-"""Measures the lab: `python -m tools.benchmarks.lab mistakes|alarms|grading [COUNT]`.
+"""Benchmarks `simswarm.lab`: `python -m tools.benchmarks.lab mistakes|alarms|grading [COUNT]`.
 
 mistakes   the run in which each planted mistake is found, of COUNT (100)
 alarms     COUNT (1,000) runs of each correct Raft
-grading    the time to grade COUNT (100) hand-ins, every second one with a mistake
+grading    the time to grade COUNT (100) submissions, every second one with a mistake
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from functools import partial
 from pathlib import Path
 
 from simswarm import lab
-from simswarm.lab.students import VERSIONS, glued
+from simswarm.lab.students import VERSIONS, adapt_raft
 from tools.benchmarks.lab_mistakes import MISTAKES, SOURCE, raft_with, source_with
 from tools.benchmarks.lab_raft import MyRaft
 
 
 def mistakes(count: int = 100) -> bool:
-    nodes = {name: glued(VERSIONS[name]) for name in ("ada", "ben", "cleo")}
+    nodes = {name: adapt_raft(VERSIONS[name]) for name in ("ada", "ben", "cleo")}
     nodes |= {name: raft_with(name) for name in MISTAKES}
     missed = 0
     for name, node in nodes.items():
@@ -36,7 +36,9 @@ def mistakes(count: int = 100) -> bool:
 
 
 def alarms(count: int = 1000) -> bool:
-    reports = [lab.hunt(node, seeds=count) for node in (MyRaft, glued(VERSIONS["ada-corrected"]))]
+    reports = [
+        lab.hunt(node, seeds=count) for node in (MyRaft, adapt_raft(VERSIONS["ada-corrected"]))
+    ]
     print(*reports, sep="\n")
     return all(report.held for report in reports)
 

@@ -1,4 +1,4 @@
-"""Mistakes that students make in Raft, each as one replacement in `lab_raft.py`."""
+"""Typical student mistakes in Raft, each defined as a text replacement in `lab_raft.py`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class Mistake(NamedTuple):
     right: str
     wrong: str
     members: int = 3
-    """The size of the group in which it shows."""
+    """The group size that exposes the mistake."""
 
 
 _RESTART = "        self.restart_election_timer()\n"

@@ -1,4 +1,7 @@
-"""A Raft from figure 2 of the paper, as a node of the lab. `lab_mistakes.py` breaks it."""
+"""A reference implementation of figure 2 of the Raft paper, written as a `simswarm.lab` node.
+
+`lab_mistakes.py` plants bugs in this source.
+"""
 
 from __future__ import annotations
 
@@ -151,4 +154,4 @@ class MyRaft:
             output = self.registers.apply(bytes.fromhex(command))
             proposed_in, id = self.waiting.pop(self.applied, (0, 0))
             if proposed_in == term:
-                self.out.append(lab.Answer(id, output))
+                self.out.append(lab.Response(id, output))

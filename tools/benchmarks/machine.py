@@ -1,5 +1,4 @@
-"""Describes the machine, binds the process to one core, and measures plain method calls for
-comparison."""
+"""Describes the benchmark machine, pins the process to a core, and measures a baseline speed."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ def pin() -> str:
 
 
 def describe() -> dict[str, str | int]:
-    """Return the description that belongs to every result."""
+    """Return the description of the machine that is stored with every result."""
     return {
         "cpu": _cpu_model(),
         "cores": os.cpu_count() or 0,
@@ -39,8 +38,7 @@ def describe() -> dict[str, str | int]:
 
 
 def _load() -> str:
-    """Return the number of processes that wanted to run in the last minute: they also cost CPU
-    time."""
+    """Return the one-minute load average. Competing processes inflate the measured CPU time."""
     try:
         return f"{os.getloadavg()[0]:.1f}"
     except (AttributeError, OSError):
@@ -56,7 +54,7 @@ def _cpu_model() -> str:
 
 
 def max_rss() -> int:
-    """Return the maximum memory of this process in bytes; 0 if the system doesn't know it."""
+    """Return the peak memory use of this process in bytes, or 0 if it is unavailable."""
     try:
         import resource
     except ImportError:

@@ -1,5 +1,6 @@
-"""Reports the changes to Raft that its tests miss: `python -m tools.benchmarks.mutation` (`make
-mutation`).
+"""Reports the results of mutation testing of the Raft implementation.
+
+Run it with `python -m tools.benchmarks.mutation` or `make mutation`.
 
 `mutmut run` changes one place in `simswarm/swarm/raft/` at a time and runs only the tests of Raft
 until one fails. This program reads the results, and `survivors.toml` with the reason for each
@@ -120,19 +121,20 @@ def reasons(path: Path = REASONS) -> dict[str, str]:
 
 
 def faults(mutants: Sequence[Mutant], why: Mapping[str, str]) -> list[str]:
-    """Return what is wrong with the list of reasons, or with the run."""
+    """Return the problems with the list of reasons or with the mutmut run."""
     survivors = {mutant.key for mutant in mutants if mutant.status == SURVIVED}
     wrong = [f"survivor without a reason: {key}" for key in sorted(survivors - why.keys())]
     wrong += [f"reason without a survivor: {key}" for key in sorted(why.keys() - survivors)]
     untried = sum(mutant.status == UNTRIED for mutant in mutants)
     cut_off = sum(mutant.status == CUT_OFF for mutant in mutants)
     wrong += [f"{untried} mutants were not tried"] if untried else []
-    return wrong + ([f"{cut_off} mutants were cut off: try them again"] if cut_off else [])
+    return wrong + (
+        [f"{cut_off} mutants hit mutmut's time limit too early: run them again"] if cut_off else []
+    )
 
 
 def share(mutants: Sequence[Mutant]) -> float:
-    """Return the percentage that the tests noticed, including changes that made them run without
-    end."""
+    """Return the percentage of mutants that the tests detected, including by a timeout."""
     noticed = sum(mutant.status in (KILLED, TIMED_OUT) for mutant in mutants)
     return 100 * noticed / len(mutants)
 
@@ -142,31 +144,31 @@ def as_markdown(mutants: Sequence[Mutant], why: Mapping[str, str], tool: str) ->
     minutes = sum(mutant.seconds for mutant in mutants) / 60
     count = Counter(mutant.status for mutant in mutants)
     lines = [
-        "# What the tests of Raft miss",
+        "# Mutation testing of Raft",
         "",
-        f"{written_by('make mutation')}, with {tool}: one place of `simswarm/swarm/raft/` is "
+        f"{written_by('make mutation')}, with {tool}: one location in `simswarm/swarm/raft/` is "
         "changed at a time, and the"
-        " tests of Raft alone are run (`setup.cfg`) until one fails.",
+        " Raft tests alone are run (`setup.cfg`) until one fails.",
         "",
-        f"- **{share(mutants):.1f} %** of {len(mutants)} mutants were noticed (target"
-        f" {TARGET:.0f} %): {count[KILLED]} by a failing test, {count[TIMED_OUT]} by running"
-        " without end.",
+        f"- **{share(mutants):.1f} %** of {len(mutants)} mutants were detected (target"
+        f" {TARGET:.0f} %): {count[KILLED]} by a failing test, {count[TIMED_OUT]} by a timeout.",
         f"- {count[SURVIVED]} survived; each is listed below with its reason.",
         *(
             [
-                f"- {count[CUT_OFF]} more were cut off by the tool's limit of time before all tests"
-                " could have run. They count as not noticed."
+                f"- {count[CUT_OFF]} more were cut off by the tool's time limit before all tests"
+                " could have run. They count as undetected."
             ]
             if count[CUT_OFF]
             else []
         ),
-        f"- All together took {minutes:.0f} minutes by the clock, one at a time.",
-        "- The tool changes functions and methods: operators, numbers, texts, arguments,"
-        " assignments, conditions, `return` and `break`. It leaves alone what is decorated"
-        " (here: properties, of which only `Raft.in_lease` decides anything), tables and"
+        f"- The whole run took {minutes:.0f} minutes of wall-clock time, testing one mutant at a "
+        "time.",
+        "- The tool changes functions and methods: operators, numbers, strings, arguments,"
+        " assignments, conditions, `return` and `break`. It skips decorated functions"
+        " (here: properties, of which only `Raft.in_lease` contains logic), tables and"
         " defaults outside functions, annotations and docstrings.",
         "",
-        "| file | mutants | failing test | without end | survived | noticed |",
+        "| file | mutants | failing test | timeout | survived | detected |",
         "| --- | ---: | ---: | ---: | ---: | ---: |",
     ]
     for file in sorted({mutant.file for mutant in mutants}):

@@ -6,7 +6,7 @@ Prints one JSON object. Rates are per second of CPU time, the best of five round
 of plain method calls on the same interpreter in the same run: compare two machines by the ratios to
 it.
 
-`idle` is one tick of every member with all heartbeats and answers: a simulated second with Swarm's
+`idle` is one tick of every member with all heartbeats and responses: a simulated second at Swarm's
 tick of 1 s. `one_at_a_time` waits until each proposal is applied everywhere. `on_commit` makes the
 next proposal when the leader applies the last one, as a store with a queue of writes does.
 `batched` proposes 64 entries at once.

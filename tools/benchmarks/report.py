@@ -1,4 +1,4 @@
-"""Formats the results as JSON, as Markdown and for the terminal."""
+"""Formats benchmark results as JSON, as Markdown and for the terminal."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Report:
             "# Benchmarks",
             f"{self.origin}. {_sentence(self.machine)}",
             f"Times are CPU time, the median of {plural(self.rounds, 'round')}. The load is the "
-            "number of processes that wanted to run at the start: if it is above the number of "
+            "number of runnable processes at the start: if it is above the number of "
             "cores, all rates are too low. `tools/benchmarks/README.md` describes the cases.",
         ]
         measured = {row["name"] for row in self.swarms}

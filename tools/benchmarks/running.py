@@ -1,7 +1,7 @@
-"""Runs all cases in alternating rounds, each in a process of its own.
+"""Runs the benchmark cases in alternating rounds, each in its own process.
 
-So a change in the machine's load affects all cases alike, and no case inherits the heap of another
-one.
+A change in the machine's load therefore affects all cases alike, and no case inherits the heap of
+another case.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ def run(case: Case, *, tiny: bool = False) -> Figures:
         RuntimeError: it failed, or violated an invariant.
     """
     command = [sys.executable, "-m", "tools.benchmarks.cluster", case.name]
-    command += ["--tiny"] * tiny
+    if tiny:
+        command.append("--tiny")
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"{case.name}: {done.stderr.strip().splitlines()[-1]}")

@@ -10,9 +10,9 @@
     recovery  the workers come back, until all nodes are ready and no task is superfluous
     quiet     ten minutes without events
 
-Every size is measured in a process of its own, with digest and all invariants. The check whether a
-phase is over costs nothing. Growth is judged by events, which are the same on every machine; CPU
-time is shown, too.
+Every size is measured in a process of its own, with digest and all invariants. Checking whether a
+phase has finished isn't counted. Growth is evaluated by the number of events, which is the same on
+every machine; CPU time is shown, too.
 """
 
 from __future__ import annotations
@@ -97,8 +97,9 @@ class LargeSwarm:
         self._zone = [f"w{number}" for number in range(1, workers // 5 + 1)]
 
     def phases(self) -> Iterator[tuple[str, Callable[[], None], Callable[[], bool]]]:
-        """Return for each phase its name, the function that starts it, and the one that says
-        whether it is over."""
+        """Yield each phase's name, its start function, and a predicate that is true once it has
+        finished.
+        """
         yield "create", self._create, lambda: self._all_run("app:1")
         yield "update", self._update, self._is_updated
         yield "outage", self._outage, lambda: self._all_run("app:2", self._zone)
@@ -183,11 +184,11 @@ def measure(workers: int, tasks: int) -> Measurement:
     """
     large = LargeSwarm(workers, tasks)
     world, phases = large.world, []
-    for name, begin, is_over in large.phases():
+    for name, begin, is_finished in large.phases():
         started, steps, cpu = world.now, world.steps, process_time()
         begin()
         spent = process_time() - cpu
-        while not is_over():
+        while not is_finished():
             if world.now - started > TIME_LIMIT:
                 raise RuntimeError(f"{workers} workers, {tasks} tasks: {name} does not end")
             cpu = process_time()
@@ -198,7 +199,7 @@ def measure(workers: int, tasks: int) -> Measurement:
             f"{workers:,} workers, {tasks:,} tasks: {name}, {spent:,.1f} s of CPU", file=sys.stderr
         )
     if problems := large.swarm.problems():
-        raise RuntimeError(f"an invariant is broken: {problems[0]}")
+        raise RuntimeError(f"an invariant was violated: {problems[0]}")
     return Measurement(workers, tasks, phases, max_rss(), world.digest)
 
 
@@ -232,9 +233,9 @@ def page(sizes: Sequence[Measurement], options: str = "") -> str:
         "",
         f"{written_by(f'python -m tools.benchmarks.scale{options}')}. {about}.",
         "",
-        f"{MANAGERS} managers; a fifth of the workers goes dark in the outage; digest and all "
-        "invariants on. A run is one thread: on an idle machine wall seconds are CPU seconds. "
-        "What each phase is: `tools/benchmarks/scale.py`.",
+        f"{MANAGERS} managers; a fifth of the workers loses power in the outage; digest and all "
+        "invariants on. A run is single-threaded, so on an idle machine wall-clock time equals CPU "
+        "time. The phases are described in `tools/benchmarks/scale.py`.",
         "",
         "| workers | tasks | phase | simulated s | CPU s | events | events per CPU s |",
         "| ---: | ---: | --- | ---: | ---: | ---: | ---: |",
@@ -274,8 +275,8 @@ def main() -> None:
     """Measure all sizes, or one."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n", 1)[0])
     parser.add_argument("--one", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
-    parser.add_argument("--tiny", action="store_true", help="small swarms, to test the code")
-    parser.add_argument("--up-to", type=int, metavar="TASKS", help="leave out larger swarms")
+    parser.add_argument("--tiny", action="store_true", help="use small swarms, as a smoke test")
+    parser.add_argument("--up-to", type=int, metavar="TASKS", help="skip swarms with more tasks")
     args = parser.parse_args()
     if args.one:
         pin()

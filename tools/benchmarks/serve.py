@@ -91,7 +91,7 @@ def load(connections: int, seconds: int) -> bool:
 
 
 def _relay(client: socket.socket, server: Served) -> list[float]:
-    """Pass one connection on. Return the time from each request to the end of its answer."""
+    """Relay one connection. Return the time from each request to the end of its response."""
     waits: list[float] = []
     with client, closing(server.connect()) as connection:
         upstream, start = connection.sock, 0.0
@@ -108,7 +108,7 @@ def _relay(client: socket.socket, server: Served) -> list[float]:
                 client.sendall(data)
 
 
-def _answer_times(server: Served, client: str, command: str) -> list[float]:
+def _response_times(server: Served, client: str, command: str) -> list[float]:
     """Run a command through a relay, and return the time that the server took for each request."""
     path, connections = server.folder / "relay", list[Future[list[float]]]()
     relay = socket.create_server(str(path), family=socket.AF_UNIX)
@@ -142,7 +142,7 @@ def large(nodes: int, replicas: int, speed: str) -> bool:
             cpu = (_cpu_seconds(process) - before) / len(times)
             of_client = (sum(os.times()[2:4]) - own) / len(times)
             medians.append(statistics.median(times))
-            waits = _answer_times(server, client, command)
+            waits = _response_times(server, client, command)
             print(
                 f"docker {command}: {medians[-1]:.2f} s; "
                 f"CPU time of the server {cpu:.2f} s, of the client {of_client:.2f} s\n"
@@ -174,7 +174,11 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=300)
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--replicas", type=int, default=1000)
-    parser.add_argument("--speed", default="1", help="of `large`; 0.02 leaves only the requests")
+    parser.add_argument(
+        "--speed",
+        default="1",
+        help="simulation speed for `large`; 0.02 measures only the cost of requests",
+    )
     options = parser.parse_args()
     if options.kind == "fresh":
         return not fresh()

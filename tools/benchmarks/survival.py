@@ -2,10 +2,10 @@
 
     spent   3.1 s found   0.4 s found   60 s not found (censored)   1.9 s found …
 
-A search that was stopped says only "longer than that". To leave it out, or to count its time as the
-time of detection, would make the result look too good. So
+A search that was stopped gives only a lower bound. Omitting it, or counting its time as the time of
+detection, would make the result too optimistic. Therefore:
 
-- the mean is the maximum-likelihood estimate for a constant chance per second (or per hunt): the
+- the mean is the maximum-likelihood estimate for a constant hazard per second (or per hunt): the
   total time divided by the number of findings, with the exact interval for such counts;
 - the median and the curve are those of Kaplan and Meier.
 
@@ -45,7 +45,7 @@ class Mean:
 
 
 def mean(searches: Sequence[Search]) -> Mean:
-    """Estimate the mean time or number of hunts to find a bug, if the chance is constant."""
+    """Estimate the mean time or number of hunts to find a bug, assuming a constant rate."""
     from scipy.stats import chi2
 
     total = sum(search.spent for search in searches)

@@ -143,7 +143,7 @@ class Writes:
         self.failed = 0
 
     def begin(self) -> None:
-        """Start writing; this never ends."""
+        """Start writing, and continue indefinitely."""
         self._ask(None)
 
     def _manager(self) -> str:
@@ -207,7 +207,7 @@ class Faults:
         self.injected = 0
 
     def begin(self) -> None:
-        """Start the faults; they never end."""
+        """Start injecting faults, and continue indefinitely."""
         self._world.env.call_in(self.PERIOD, self._inject, None)
 
     def _inject(self, _: None) -> None:

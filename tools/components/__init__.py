@@ -1,4 +1,4 @@
-"""Runs one component of the control plane alone and answers recorded cases.
+"""Runs a single control-plane component on test cases recorded from Docker's code.
 
     python -m tools.components COMPONENT < cases.jsonl > answers.jsonl
 

@@ -1,4 +1,6 @@
-"""`python -m tools.components COMPONENT < cases.jsonl > answers.jsonl`.
+"""Runs one component on recorded test cases from stdin.
+
+    python -m tools.components COMPONENT < cases.jsonl > answers.jsonl
 
 Reads one case per line, `{"case": n, "input": {…}}`, and writes one answer per line,
 `{"case": n, "answer": {…}}`. If a case can't be answered, its answer is empty, stderr says why, and

@@ -1,5 +1,6 @@
-"""A test bench for control loops: a store that commits at once, and a clock with timers. `Case`
-carries out the steps of a recorded case on it.
+"""A test bench for control loops: a store that commits immediately, and a clock with timers.
+
+`Case` executes the steps of a recorded test case on the bench.
 
     load / change ──> Store ──on_changes──> loop ──SetTimer──> timers ──run(seconds)──> on_timer
 
@@ -23,7 +24,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.objects import Cluster, Meta, Node, Service, StoredObject, Task, TaskState
 from simswarm.swarm.model.specs import ClusterSpec
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.store import ObjectChange, Outcome, Put, Selector, Store, Tx
 from tools.components import objects
 from tools.components.objects import Json
@@ -81,7 +82,7 @@ class Bench:
 
     def lead(self, epoch: int = 1, engine: str = "20.10", led_before: int = 0) -> Leadership:
         """Return what the control loops of a new leader share."""
-        rules = rules_of(engine)
+        rules = get_version_rules(engine)
         entropy = self.entropy.fork(f"leader/{epoch}")
         return Leadership(self.store, self.out, entropy, epoch, rules, led_before)
 

@@ -16,13 +16,13 @@ from functools import cache, partial
 from typing import Any
 
 from simswarm.docker.api.object_json import (
-    cluster_spec_json,
-    mapping,
-    node_json,
+    cluster_spec_to_json,
+    labels_to_dict,
+    node_to_json,
     omit_empty,
-    secret_or_config_json,
+    secret_or_config_to_json,
 )
-from simswarm.docker.api.service_json import spec_json
+from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.client import Command, Done, UsageError, parse
 from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.commands.secrets import STDIN
@@ -30,16 +30,16 @@ from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config as Stack
 from simswarm.docker.errors import Refusal
-from simswarm.docker.wording import reworded
+from simswarm.docker.wording import reword_for_versions
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import NotFound, SimswarmError, Unsupported
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.manager.ca.bootstrap import (
-    NewSwarm,
+    InitialSwarmState,
     create_cluster_ca,
     create_default_networks,
 )
-from simswarm.swarm.model.networks import AddressPlan, Driver, NetworkSpec
+from simswarm.swarm.model.networks import Driver, IpamConfig, NetworkSpec
 from simswarm.swarm.model.objects import (
     Cluster,
     Config,
@@ -81,7 +81,7 @@ _KEY = re.compile(r"SWMKEY-1-\S+(?:\n+\S+)?")
 
 
 class Context:
-    """The environment of docker's client: a folder of files, and variables."""
+    """The environment of the docker client: a directory of files, and environment variables."""
 
     def __init__(
         self, files: Mapping[str, str], variables: Mapping[str, str], client: str = "20.10"
@@ -106,25 +106,25 @@ class Context:
     def network_copies(self) -> tuple[()]:
         return ()
 
-    def token(self, role: str) -> str:
+    def get_join_token(self, role: str) -> str:
         return ""
 
-    def read(self, *paths: str) -> bytes:
+    def read_argument_file(self, *paths: str) -> bytes:
         files = {**self._files, STDIN: ""}
         for path in paths:
             if path not in files:
                 raise NotFound(f"open {path}: no such file or directory")
         return "\n".join(files[path] for path in paths).encode()
 
-    def variable(self, name: str) -> str | None:
+    def get_env_variable(self, name: str) -> str | None:
         return self._variables.get(name)
 
-    def stack(self, paths: Sequence[str]) -> Stack:
+    def load_stack(self, paths: Sequence[str]) -> Stack:
         raise UsageError(f"open {paths[0]}: no such file or directory", paths[0])
 
 
 class Swarm:
-    """A swarm with some networks, secrets and configs, and without services; m1 is asked."""
+    """A swarm with some networks, secrets and configs but no services. Commands are sent to m1."""
 
     def __init__(self, context: Context, *, as_sent: bool = False) -> None:
         """`as_sent`: show new services as the client sent them, not as the swarm stores them."""
@@ -132,8 +132,8 @@ class Swarm:
         self._sent: dict[str, Json] = {}
         self._manager = Manager(MANAGERS)
         bench = self._manager.bench
-        bench.change(partial(_found, bench.entropy))
-        self._names = {one.id: _name(one) for one in self._stored()}
+        bench.change(partial(_create_initial_objects, bench.entropy))
+        self._names = {stored_object.id: _name(stored_object) for stored_object in self._stored()}
         """By id, also of objects that are gone."""
 
     def run(self, line: str) -> Json:
@@ -157,10 +157,14 @@ class Swarm:
         for name, network in self._context.local_networks.items():
             if name not in local:
                 changed[network.id] = network
-        self._names |= {one.id: _name(one) for one in changed.values()}
-        shown = {_title(one): _shown(one) for one in changed.values()} | self._sent
+        self._names |= {
+            stored_object.id: _name(stored_object) for stored_object in changed.values()
+        }
+        shown = {
+            _title(stored_object): _shown(stored_object) for stored_object in changed.values()
+        } | self._sent
         printed = "\n".join(
-            filter(None, (done.warnings, reworded(done.error, self._context.versions)))
+            filter(None, (done.warnings, reword_for_versions(done.error, self._context.versions)))
         )
         outcome = {
             "exit": 1 if done.error else 0,
@@ -189,13 +193,15 @@ class Swarm:
             and isinstance(request, CreateService)
             and isinstance(result, ServiceResult)
         ):
-            self._sent[_title(result.service)] = spec_json(request.spec)
+            self._sent[_title(result.service)] = service_spec_to_json(request.spec)
         return result
 
     def _stored(self) -> list[StoredObject]:
         store = self._manager.bench.store
         return [
-            one for kind in (Cluster, Node, Network, Secret, Config) for one in store.find(kind)
+            stored_object
+            for kind in (Cluster, Node, Network, Secret, Config)
+            for stored_object in store.find(kind)
         ]
 
     def _without_ids(self, value: Any) -> Any:
@@ -206,18 +212,18 @@ class Swarm:
                         value = value.replace(id, f"<id of {name}>")
                 return _KEY.sub("SWMKEY-1-<key>", value)
             case dict():
-                return {key: self._without_ids(one) for key, one in value.items()}
+                return {key: self._without_ids(element) for key, element in value.items()}
             case list():
-                return [self._without_ids(one) for one in value]
+                return [self._without_ids(element) for element in value]
         return value
 
 
 @cache
-def _new_swarm() -> NewSwarm:
+def _new_swarm() -> InitialSwarmState:
     return create_cluster_ca("swarm", Entropy(1), START.wall)
 
 
-def _found(entropy: Entropy, tx: Tx) -> None:
+def _create_initial_objects(entropy: Entropy, tx: Tx) -> None:
     """Create the first objects."""
     create_default_networks(entropy)(tx)
     tx.create(Cluster(new_id(entropy), ClusterSpec(), root_ca=_new_swarm().root_ca))
@@ -251,14 +257,14 @@ def _title(item: StoredObject) -> str:
 def _shown(item: StoredObject) -> Json:
     match item:
         case Service(spec=spec):
-            return spec_json(spec)
+            return service_spec_to_json(spec)
         case Node():
-            return node_json(item)["Spec"]  # type: ignore[no-any-return]
+            return node_to_json(item)["Spec"]  # type: ignore[no-any-return]
         case Cluster(spec=settings):
-            return cluster_spec_json(settings)
+            return cluster_spec_to_json(settings)
         case Secret(spec=payload) | Config(spec=payload):
             data = base64.b64encode(payload.data).decode()
-            return {**secret_or_config_json(item)["Spec"], **omit_empty(Data=data)}
+            return {**secret_or_config_to_json(item)["Spec"], **omit_empty(Data=data)}
         case Network(spec=network):
             return _network(network)
     raise Unsupported(f"a {type(item).__name__} is not shown yet")
@@ -266,14 +272,14 @@ def _shown(item: StoredObject) -> Json:
 
 def _network(spec: NetworkSpec) -> Json:
     """Convert a network to the request that creates it."""
-    plan = spec.addresses or AddressPlan()
+    plan = spec.addresses or IpamConfig()
     source = plan.driver or Driver()
     return {
         "Name": spec.name,
         "Driver": spec.driver_name,
         "IPAM": {
             "Driver": source.name or "default",
-            "Options": mapping(source.options),
+            "Options": labels_to_dict(source.options),
             "Config": [
                 omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
                 for subnet in plan.subnets
@@ -283,8 +289,8 @@ def _network(spec: NetworkSpec) -> Json:
         "Attachable": spec.attachable,
         "Ingress": spec.ingress,
         "EnableIPv6": spec.ipv6,
-        "Options": mapping(spec.driver.options) if spec.driver is not None else {},
-        "Labels": {} if spec.config_from else mapping(spec.labels),
+        "Options": labels_to_dict(spec.driver.options) if spec.driver is not None else {},
+        "Labels": {} if spec.config_from else labels_to_dict(spec.labels),
         **omit_empty(ConfigFrom=omit_empty(Network=spec.config_from)),
     }
 

@@ -18,7 +18,7 @@ from simswarm.swarm.gossip import memberlist as ml
 from simswarm.swarm.gossip import networkdb as db
 from simswarm.swarm.gossip import overlay, timing
 from simswarm.swarm.gossip import probe as swim
-from simswarm.swarm.gossip.broadcasts import BroadcastQueue, retransmit_limit
+from simswarm.swarm.gossip.broadcasts import BroadcastQueue, compute_retransmit_limit
 from tools.components.objects import Json
 
 NAME, ADDRESS = "n0", "10.0.0.100"
@@ -130,9 +130,9 @@ def swim_timers(case: Json) -> Json:
     match case["op"]:
         case "retransmits":
             # Without members the limit is 0, but the message is still sent once.
-            return {"transmissions": max(1, retransmit_limit(case["members"]))}
+            return {"transmissions": max(1, compute_retransmit_limit(case["members"]))}
         case "push_pull":
-            return {"seconds": timing.push_pull_interval(case["members"]) // SECOND}
+            return {"seconds": timing.compute_push_pull_interval(case["members"]) // SECOND}
         case "health":
             health = timing.Health()
             answer: Json = {"scores": [], "probe_seconds": []}
@@ -173,7 +173,7 @@ def swim_probe(case: Json) -> Json:
 
 
 class _ProbeRun:
-    """One probe, with answers that come when the case says so."""
+    """One SWIM probe, whose responses arrive at the times that the test case specifies."""
 
     def __init__(self, case: Json) -> None:
         self._case = case
@@ -492,7 +492,7 @@ def overlay_peers(case: Json) -> Json:
                 node.leave(address, endpoint)
         facts = {f"peer {ip}": _claims(peers) for ip, peers in node.peers.items()}
         for ip, host in node.reachable.items():
-            mac = overlay.mac_of(ip)
+            mac = overlay.derive_mac_address(ip)
             facts |= {f"neighbor {ip}": mac, f"fdb {mac}": host}
         steps.append({"state": facts})
     return {"steps": steps}

@@ -1,4 +1,4 @@
-"""Answers cases about ids, join tokens and task names."""
+"""Runs recorded test cases for ids, join tokens and task names."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Answers cases about the control loops: each runs alone on the objects of a case, step by step."""
+"""Runs recorded test cases for the control loops, one loop at a time and step by step."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ _CLIENT = Identity("client")
 
 
 class Manager:
-    """A manager that answers within the call. `members`: the names of the Raft group."""
+    """A manager that responds synchronously. `members` names the members of the Raft group."""
 
     def __init__(self, members: Sequence[str] = ()) -> None:
         self.bench = Bench()
@@ -34,7 +34,7 @@ class Manager:
         self._api.handle(CallerRef(1), _CLIENT, request)
         return self._answered.pop()
 
-    def answer(self, caller: CallerRef, result: control.Result) -> None:
+    def respond(self, caller: CallerRef, result: control.Result) -> None:
         self._answered.append(result)
 
     def send_part(self, caller: CallerRef, part: control.Result) -> None:
@@ -54,7 +54,7 @@ class Manager:
             for name, member in self._members.items()
         )
 
-    def member_of(self, node: Node) -> Member | None:
+    def find_raft_member(self, node: Node) -> Member | None:
         return self._members.get(node.name)
 
     def can_remove(self, member: Member) -> bool:

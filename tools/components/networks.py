@@ -1,5 +1,4 @@
-"""Answers cases about the allocator: the addresses, ports and ids that it gave out after each
-step."""
+"""Runs recorded test cases for the allocator, and reports addresses, ports and ids per step."""
 
 from __future__ import annotations
 
@@ -11,7 +10,7 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.manager.orchestrator.tasks import new_task
-from simswarm.swarm.model.networks import AddressPlan, Driver, NetworkReference, NetworkSpec, Subnet
+from simswarm.swarm.model.networks import Driver, IpamConfig, NetworkReference, NetworkSpec, Subnet
 from simswarm.swarm.model.objects import STATE_NAMES, Network, Service, Task
 from simswarm.swarm.model.specs import Port
 from simswarm.swarm.store import Tx
@@ -44,7 +43,7 @@ def allocator(case: Json) -> Json:
 def _network(item: Json) -> Network:
     plan = None
     if item.get("subnet"):
-        plan = AddressPlan(subnets=(Subnet(item["subnet"], gateway=item.get("gateway") or ""),))
+        plan = IpamConfig(subnets=(Subnet(item["subnet"], gateway=item.get("gateway") or ""),))
     driver = Driver(item["driver"]) if item.get("driver") else None
     ingress = bool(item.get("ingress"))
     return Network(item["id"], NetworkSpec(item["id"], driver, addresses=plan, ingress=ingress))

@@ -1,7 +1,7 @@
-"""Runs conformance cases for the control API, to compare its answers with swarmkit's.
+"""Runs conformance cases for the control API, to compare its responses with swarmkit's.
 
 A case is a series of requests to a manager with an empty store. Requests refer to objects by name;
-answers show their ids as `<id of …>`.
+responses show their ids as `<id of …>`.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ from tools.components.objects import Json
 
 FINAL = ("completed", "paused", "rollback_paused", "rollback_completed")
 SETTLE_TIME = round(0.45 * SECOND)
-"""Time without a change after which a finished update is over."""
+"""Time without a change after which the run of a finished update ends."""
 STALL_TIME = round(2.5 * SECOND)
 """Time without a change after which an unfinished update is taken to be stuck."""
 
@@ -112,7 +112,7 @@ class Agent:
         self.version = version
         self._bench = bench
         self._behaviour = behaviour
-        self._orders: dict[str, str] = {}
+        self._commands: dict[str, str] = {}
         self._failures = 0
         self._planned = 0
         self._due: deque[PlannedReport] = deque()
@@ -126,15 +126,15 @@ class Agent:
     def _on_task(self, task: Task) -> None:
         if task.status.state > TaskState.RUNNING:
             return
-        if task.desired_state > TaskState.RUNNING and self._orders.get(task.id) != "stop":
-            self._orders[task.id] = "stop"
+        if task.desired_state > TaskState.RUNNING and self._commands.get(task.id) != "stop":
+            self._commands[task.id] = "stop"
             self._plan(self._behaviour["stop_seconds"], task.id, TaskState.SHUTDOWN)
         if (
             task.desired_state == TaskState.RUNNING
             and task.status.state < TaskState.RUNNING
-            and task.id not in self._orders
+            and task.id not in self._commands
         ):
-            self._orders[task.id] = "run"
+            self._commands[task.id] = "run"
             may_fail = task.spec_version == self.version or self._behaviour["fail_any_version"]
             fails = bool(may_fail) and self._failures < self._behaviour["fail_first"]
             self._failures += fails

@@ -1,4 +1,4 @@
-"""Answers cases about stack files: what `docker stack deploy` creates, prints and refuses."""
+"""Runs recorded test cases for stack files: the objects, output and errors of `stack deploy`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import posixpath
 import shlex
 from collections.abc import Mapping, Sequence
 
-from simswarm.docker.compose.loader import ComposeFile, load, reason
+from simswarm.docker.compose.loader import ComposeFile, format_os_error, load
 from simswarm.docker.compose.model import Config, StackRefusal
 from tools.components.client import Context, Swarm
 from tools.components.objects import Json
@@ -16,16 +16,16 @@ from tools.components.objects import Json
 _HOME, _ABOVE = "/<home>", "/<above>"
 _FOLDER = f"{_ABOVE}/<folder>"
 _SHOWN = ((_FOLDER, "<folder>"), (_ABOVE, "<folder>/.."), (_HOME, "<home>"))
-"""The user's home and the folder with the files, as answers show them."""
+"""The user's home and the directory of the files, with their placeholders in results."""
 
 
 class StackFolder(Context):
-    """A docker client of a given version in a folder with stack files."""
+    """A docker client of a given version in a directory with stack files."""
 
     def __init__(self, files: Mapping[str, str], variables: Mapping[str, str], client: str) -> None:
         super().__init__(files, {"HOME": _HOME, **variables}, client)
 
-    def stack(self, paths: Sequence[str]) -> Config:
+    def load_stack(self, paths: Sequence[str]) -> Config:
         files = [ComposeFile(path, self._text(path)) for path in paths]
         folder = posixpath.normpath(posixpath.join(_FOLDER, posixpath.dirname(paths[0])))
 
@@ -39,7 +39,7 @@ class StackFolder(Context):
         try:
             return "" if path == "-" else self._content(posixpath.join(_FOLDER, path)).decode()
         except OSError as error:
-            raise StackRefusal(reason(error, path)) from None
+            raise StackRefusal(format_os_error(error, path)) from None
 
     def _content(self, path: str) -> bytes:
         """Read a file by its absolute path."""

@@ -1,1 +1,1 @@
-"""Ordinary programs for `lab.Process` and `lab.maelstrom`, and the measurements made with them."""
+"""Standalone programs that are tested with `lab.Process` and `lab.maelstrom`."""

@@ -20,33 +20,33 @@ ADDRESSES = [f"127.0.0.1:{port}" for port in (24321, 24322, 24323)]
 SECONDS = 60
 
 
-def serve(address: str, folder: str, orders: Connection) -> None:
+def serve(address: str, folder: str, commands: Connection) -> None:
     path, values = os.path.join(folder, address), ReplDict()
     conf = SyncObjConf(journalFile=path, fullDumpFile=f"{path}.dump", logCompactionMinEntries=30)
-    raft = SyncObj(address, [one for one in ADDRESSES if one != address], conf, [values])
+    raft = SyncObj(address, [peer for peer in ADDRESSES if peer != address], conf, [values])
     while True:
-        match orders.recv():
+        match commands.recv():
             case "leader":
-                orders.send(str(raft.getStatus()["leader"]))
+                commands.send(str(raft.getStatus()["leader"]))
             case "set", key, value:
-                values.set(key, value, callback=lambda _, error: orders.send(error))
+                values.set(key, value, callback=lambda _, error: commands.send(error))
             case "get", key:
-                orders.send(values.get(key))
+                commands.send(values.get(key))
 
 
 class Member:
     def __init__(self, address: str, folder: str) -> None:
-        self.orders, theirs = Pipe()
+        self.commands, theirs = Pipe()
         self.process = Process(target=serve, args=(address, folder, theirs))
         self.process.start()
 
     def answer(self) -> object:
-        if not self.orders.poll(SECONDS):
+        if not self.commands.poll(SECONDS):
             raise TimeoutError("a member doesn't answer")
-        return self.orders.recv()
+        return self.commands.recv()
 
-    def ask(self, order: object) -> object:
-        self.orders.send(order)
+    def ask(self, command: object) -> object:
+        self.commands.send(command)
         return self.answer()
 
 
@@ -54,11 +54,11 @@ def loses_a_write(members: dict[str, Member], folder: str) -> bool:
     members[ADDRESSES[0]].ask(("set", "first", 1))
     leader = members[members[ADDRESSES[0]].ask("leader")]
     followers = [address for address in ADDRESSES if members[address] is not leader]
-    print("killing both followers; the leader takes a write, and is paused")
+    print("killing both followers; the leader accepts a write, and is paused")
     for address in followers:
         members[address].process.kill()
         members[address].process.join()
-    leader.orders.send(("set", "precious", 1))
+    leader.commands.send(("set", "precious", 1))
     time.sleep(0.5)
     os.kill(leader.process.pid, signal.SIGSTOP)
     print("the followers return, and write until they take a snapshot of several pieces")
@@ -67,7 +67,7 @@ def loses_a_write(members: dict[str, Member], folder: str) -> bool:
         members[followers[0]].ask(("set", number, os.urandom(40_000)))
     os.kill(leader.process.pid, signal.SIGCONT)
     error = leader.answer()
-    print(f"the old leader goes on, and reports {error or 'success'} for its write")
+    print(f"the old leader resumes, and reports {error or 'success'} for its write")
     time.sleep(5)
     values = [member.ask(("get", "precious")) for member in members.values()]
     print(f"its value on the three members: {values}")
@@ -80,5 +80,5 @@ if __name__ == "__main__":
         try:
             sys.exit(loses_a_write(started, data))
         finally:
-            for one in started.values():
-                one.process.kill()
+            for member in started.values():
+                member.process.kill()

@@ -1,9 +1,10 @@
-"""Hunts in our own two programs: `python -m tools.foreign.rafts alarms|mistakes [RUNS]`.
+"""Fuzzes our two Raft servers: `python -m tools.foreign.rafts alarms|mistakes [RUNS]`.
 
 alarms     RUNS (1,000) runs of the correct ones, a tenth of them with many commands
 mistakes   the run in which each planted mistake is found
 
-Both meet all faults. The one with TCP has a view; the one for Maelstrom can't have any.
+Both are tested with all kinds of faults. The TCP server exposes a view of its state to the checks;
+the Maelstrom server cannot.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The adapter of `tcp_raft.py`."""
+"""The adapter that runs the server of `tcp_raft.py` as a `lab.Process`."""
 
 from __future__ import annotations
 

@@ -20,7 +20,9 @@ CONNECT_SECONDS = 2
 def start(version: str, host: str, others: Sequence[str], folder: str) -> Server:
     """Start a member in threads of its own. Members are named by their hosts."""
     queues: dict[str, Queue[bytes]] = {other: Queue() for other in others}
-    server = Server(version, host, others, Path(folder, "log"), lambda to, one: queues[to].put(one))
+    server = Server(
+        version, host, others, Path(folder, "log"), lambda to, message: queues[to].put(message)
+    )
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self) -> None:

@@ -1,11 +1,11 @@
-"""Repeats a published experiment, and prints its results beside the published ones.
+"""Repeats a published experiment, and compares its results with the published results.
 
     python -m tools.papers swim --out results/papers
     python -m tools.papers lifeguard --alpha 2 4 --beta 2 6 --configs lifeguard
     python -m tools.papers raft --timeouts 12-24 25-50
 
 The defaults are the paper's parameters. A journal records finished runs, so the same command
-continues after Ctrl-C, and a larger sample reuses a smaller one.
+resumes after Ctrl-C, and a larger sample reuses a smaller one.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from simswarm.runner.journal import locked_folder
+from simswarm.runner.journal import lock_directory
 from simswarm.swarm.base.errors import SimswarmError
 from tools.origin import written_by
 from tools.papers import demers, elections, lifeguard, networkdb, swim
@@ -42,22 +42,25 @@ def main(arguments: list[str]) -> int:
     for name, (add_options, _) in EXPERIMENTS.items():
         command = commands.add_parser(name, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
         add_options(command)
-        command.add_argument("--out", type=Path, help="also write the page into this folder")
+        command.add_argument("--out", type=Path, help="also write the page into this directory")
         command.add_argument(
-            "--journal", type=Path, default=Path(".simswarm/papers"), help="folder"
+            "--journal",
+            type=Path,
+            default=Path(".simswarm/papers"),
+            help="directory of the journal",
         )
-        command.add_argument("--fresh", action="store_true", help="forget finished runs")
+        command.add_argument("--fresh", action="store_true", help="discard the recorded runs")
     options = parser.parse_args(arguments)
     _, report = EXPERIMENTS[options.paper]
     folder = options.journal / options.paper
     try:
-        with locked_folder(folder):
+        with lock_directory(folder):
             runs = Runs(folder, fresh=options.fresh)
             title, *parts = report(options, runs)
     except SimswarmError as error:
         parser.error(error.message)
     except KeyboardInterrupt:
-        print("stopped; the same command continues", file=sys.stderr)
+        print("interrupted; run the same command to resume", file=sys.stderr)
         return 130
     origin = written_by(f"{parser.prog} {shlex.join(arguments)}")
     origin += f" in {runs.cpu:.0f} CPU seconds."

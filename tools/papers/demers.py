@@ -42,8 +42,13 @@ VARIANTS = list(
 def add_options(parser: ArgumentParser) -> None:
     """Add the paper's parameters."""
     add = parser.add_argument
-    add("--variants", nargs="+", choices=VARIANTS, default=list(PUBLISHED), help="tables")
-    add("-k", type=at_least(1), nargs="+", help="counter, or odds of the coin; None: as published")
+    add("--variants", nargs="+", choices=VARIANTS, default=list(PUBLISHED), help="variants to run")
+    add(
+        "-k",
+        type=at_least(1),
+        nargs="+",
+        help="counter limit, or 1/k chance to stop; None: as published",
+    )
     add("--sites", type=at_least(2), default=SITES, help="the size of the network")
     add("--trials", type=at_least(2), default=100, help="epidemics for each row")
 
@@ -86,7 +91,7 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
     )
     yield (
         "Published values are in brackets. Agreement: within 10 % or three standard errors. A "
-        "residue below three sites in all epidemics together can't be told from 0."
+        "residue below three sites in all epidemics together can't be distinguished from 0."
     )
     resolution = 3 / (options.sites * options.trials)
     for variant in options.variants:

@@ -34,7 +34,7 @@ from tools.papers.experiment import Runs, at_least, beside, quantile, table
 Range = tuple[int, int]
 """Milliseconds."""
 GIVE_UP = 5000
-"""The number of timeouts after which an election is given up."""
+"""The number of timeouts after which an election is abandoned."""
 EQUAL_TRIALS = 100
 """The paper's number of trials for a timeout without a range."""
 SHARES = (0.1, 0.5, 0.9)
@@ -61,7 +61,7 @@ class Setup(NamedTuple):
 
 
 class Election:
-    """Followers that all heard their leader for the last time at 0."""
+    """An election among followers that all received their last heartbeat at time 0."""
 
     def __init__(self, setup: Setup, timeout: Range, seed: int) -> None:
         self._setup, self._timeout = setup, timeout
@@ -161,16 +161,26 @@ class Paper:
     def add_options(self, parser: ArgumentParser) -> None:
         """Add the paper's parameters."""
         add = parser.add_argument
-        add("--timeouts", type=_range, nargs="+", default=list(self.published), help="as 150-300")
+        add(
+            "--timeouts",
+            type=_range,
+            nargs="+",
+            default=list(self.published),
+            help="election timeout ranges in ms, such as 150-300",
+        )
         add("--servers", type=at_least(3), help="the size of the group")
         add("--failed", type=at_least(0), help="servers that are down")
-        add("--eligible", type=at_least(1), help="servers whose logs let them win")
+        add("--eligible", type=at_least(1), help="number of servers whose logs allow them to win")
         add("--delay", type=float, help="mean one-way delay in ms, normally distributed")
-        add("--deviation", type=float, help="its standard deviation in ms")
+        add("--deviation", type=float, help="standard deviation of the delay in ms")
         add("--write", type=float, help="ms to store a vote")
-        add("--jitter", type=float, help="timers go off up to this many ms late")
+        add("--jitter", type=float, help="timers fire up to this many ms late")
         add("--candidate", type=_range, help="another timeout for candidates, such as 23-46")
-        add("--backoff", action="store_true", help="double it when a candidate is rejected")
+        add(
+            "--backoff",
+            action="store_true",
+            help="double a candidate's timeout when it is rejected",
+        )
         add("--trials", type=at_least(1), default=1000, help="elections for each timeout")
         parser.set_defaults(**self.setup._asdict())
 

@@ -10,20 +10,20 @@ from pathlib import Path
 from time import process_time
 from typing import Any
 
-from simswarm.runner.journal import Journal, run_parameters, short_id
+from simswarm.runner.journal import Journal, build_run_parameters, compute_short_id
 
 BATCH = 100
 """The number of trials for each line of the journal."""
 
 
 class Runs:
-    """Calls functions, unless the journal has their results."""
+    """Runs trials, and caches their results in a journal."""
 
     def __init__(self, folder: Path, *, fresh: bool = False) -> None:
-        self._journal = Journal(folder / short_id(run_parameters()))
+        self._journal = Journal(folder / compute_short_id(build_run_parameters()))
         if fresh:
             self._journal.delete()
-        self._done = {row["call"]: row for row in self._journal.open(run_parameters())}
+        self._done = {row["call"]: row for row in self._journal.open(build_run_parameters())}
         self.cpu = 0.0
         """CPU seconds of all results that were used, also those from the journal."""
 
@@ -47,7 +47,7 @@ class Runs:
 
 
 def at_least(least: int) -> Callable[[str], int]:
-    """Return the type of an option that takes a whole number."""
+    """Return an argparse type that accepts an integer of at least `least`."""
 
     def number(text: str) -> int:
         if int(text) < least:

@@ -13,7 +13,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipMessage
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.timing import MAX_HEALTH_SCORE, WITHOUT_LIFEGUARD, Tuning
-from simswarm.worlds.sim.gossip_group import Delivery, GossipGroup, MemberNews
+from simswarm.worlds.sim.gossip_group import Delivery, GossipGroup, MemberStateChange
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 MEMBERS, ALPHA, BETA = 128, 5, 6
@@ -79,7 +79,8 @@ class Setup(NamedTuple):
 class SlowGroup(GossipGroup):
     """A group whose slow members block before they send and after they receive.
 
-    Nothing is lost, and their timers go on: the probe that blocks fails, and suspicions expire.
+    Nothing is lost, and their timers keep running: the probe that blocks fails, and suspicions
+    expire.
     """
 
     def __init__(self, setup: Setup, slow: int, seed: str) -> None:
@@ -125,9 +126,9 @@ class SlowGroup(GossipGroup):
             unread.append(delivery)
 
     @property
-    def failures(self) -> list[MemberNews]:
+    def failures(self) -> list[MemberStateChange]:
         """The failure events at all members."""
-        return [news for news in self.member_news if news.state is MemberState.DEAD]
+        return [news for news in self.member_changes if news.state is MemberState.DEAD]
 
 
 def interval(
@@ -162,11 +163,37 @@ def add_options(parser: ArgumentParser) -> None:
     add, positive, configs = parser.add_argument, at_least(1), list(LATENCIES)
     add("--configs", nargs="+", choices=configs, default=configs, help="swim is always run")
     add("--members", type=at_least(2), default=MEMBERS, help="the size of the group")
-    add("--alpha", type=positive, nargs="+", default=[ALPHA], help="scales the shortest suspicion")
-    add("--beta", type=positive, nargs="+", default=[BETA], help="longest suspicion over shortest")
+    add(
+        "--alpha",
+        type=positive,
+        nargs="+",
+        default=[ALPHA],
+        help="scales the shortest suspicion timeout",
+    )
+    add(
+        "--beta",
+        type=positive,
+        nargs="+",
+        default=[BETA],
+        help="ratio of the longest to the shortest suspicion timeout",
+    )
     add("-C", "--slow", type=positive, nargs="+", default=[4, 16, 32], help="slow members")
-    add("-D", "--blocked", type=positive, nargs="+", default=[2048, 16384], help="ms")
-    add("-I", "--normal", type=positive, nargs="+", default=[64, 1024, 16384], help="ms")
+    add(
+        "-D",
+        "--blocked",
+        type=positive,
+        nargs="+",
+        default=[2048, 16384],
+        help="blocked period in ms",
+    )
+    add(
+        "-I",
+        "--normal",
+        type=positive,
+        nargs="+",
+        default=[64, 1024, 16384],
+        help="normal period in ms",
+    )
     add("--seconds", type=positive, default=120, help="the length of an interval experiment")
     add("--threshold", type=positive, default=32768, help="ms blocked in the threshold experiment")
     add("--trials", type=positive, default=1, help="runs for each combination")

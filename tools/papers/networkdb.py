@@ -1,4 +1,4 @@
-"""Docker's own NetworkDB, as recorded: the time until a new entry or a lost host is known."""
+"""Compares how fast new entries and host failures propagate with a recording of NetworkDB."""
 
 from __future__ import annotations
 
@@ -40,13 +40,14 @@ def spread(nodes: int, seed: int) -> list[Times]:
     for number in range(ENTRIES):
         group.run(entropy.integer(1, 2 * STEP))
         began = group.now
-        group.entry_news.clear()
+        group.entry_changes.clear()
         group.create(f"n{number}", f"key{number}")
-        while len(group.entry_news) < nodes - 1 or (
-            number < ENTRIES - 1 and any(one.db.table_queues["net"] for one in group.nodes.values())
+        while len(group.entry_changes) < nodes - 1 or (
+            number < ENTRIES - 1
+            and any(node.db.table_queues["net"] for node in group.nodes.values())
         ):
             group.run(STEP)
-        repetitions.append([(news.at - began) / SECOND for news in group.entry_news])
+        repetitions.append([(news.at - began) / SECOND for news in group.entry_changes])
     return repetitions
 
 
@@ -58,7 +59,7 @@ def loss(nodes: int, seed: int) -> Times:
     group.stop("n0")
     while len(times) < nodes - 1:
         group.run(STEP)
-        deaths = (news for news in group.member_news if news.state is MemberState.DEAD)
+        deaths = (news for news in group.member_changes if news.state is MemberState.DEAD)
         times = [(news.at - began) / SECOND for news in deaths]
     return times
 
@@ -88,27 +89,30 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
         samples = [
             quantiles(random.choices(pool, k=figure["repetitions"])) for _ in range(options.samples)
         ]
-        recorded = [figure[f"{one}_member{'s' * (one == 'all')}_s"] for one in MEASURES]
-        values = [one[f"p{percent}"] for one in recorded for percent in PERCENTS]
+        keys = ["all_members_s" if name == "all" else f"{name}_member_s" for name in MEASURES]
+        values = [figure[key][f"p{percent}"] for key in keys for percent in PERCENTS]
         for value, ours in zip(values, zip(*samples, strict=True), strict=True):
             low, high = quantile(ours, 0.005), quantile(ours, 0.995)
             differs = not low <= value <= high
             outside += differs
-            by_chance.update(number for number, one in enumerate(ours) if not low <= one <= high)
-            cells.append(f"{low:.3f}–{high:.3f} ({value})" + " **differs**" * differs)
+            by_chance.update(
+                number for number, simulated in enumerate(ours) if not low <= simulated <= high
+            )
+            mark = " **differs**" if differs else ""
+            cells.append(f"{low:.3f}–{high:.3f} ({value}){mark}")
         for measure in MEASURES:
             rows.append([figure["what"], figure["nodes"], measure, *cells[: len(PERCENTS)]])
             del cells[: len(PERCENTS)]
     as_many = sum(by_chance[number] >= outside for number in range(options.samples))
     yield "# NetworkDB of Docker 20.10.24"
     yield (
-        "Seconds until the first other node, all of them or any one knows of a new entry, a lost "
-        "host or a killed daemon. `simswarm.gossip` treats the last two alike. Each cell has the "
-        f"99 % band of {options.samples:,} samples of the recorded size. They are drawn from "
-        f"{options.trials:,} simulated failures or twice as many entries; for 10 nodes, from six "
-        "times as many. Recorded values are in brackets. Agreement: within the band."
+        "Seconds until the first other node, all other nodes, or any given node learns of a new "
+        "entry, a lost host or a killed daemon. `simswarm.gossip` treats the last two alike. Each "
+        f"cell has the 99 % band of {options.samples:,} samples of the recorded size. They are "
+        f"drawn from {options.trials:,} simulated failures or twice as many entries; for 10 nodes, "
+        "from six times as many. Recorded values are in brackets. Agreement: within the band."
     )
-    yield table(("what", "nodes", "known to", *(f"{one} %" for one in PERCENTS)), rows)
+    yield table(("what", "nodes", "known to", *(f"{percent} %" for percent in PERCENTS)), rows)
     yield (
         f"{outside} of {len(rows) * len(PERCENTS)} recorded quantiles are outside their bands. "
         f"Of the simulated samples, {100 * as_many / options.samples:.0f} % have as many or more."

@@ -27,10 +27,10 @@ def add_options(parser: ArgumentParser) -> None:
     """Add the paper's parameters."""
     add = parser.add_argument
     add("--members", type=at_least(3), nargs="+", default=list(SENT), help="group sizes")
-    add("-k", type=at_least(0), default=1, help="members that are asked to ping")
-    add("--loss", type=at_least(0), default=0, help="percent of datagrams")
+    add("-k", type=at_least(0), default=1, help="number of members asked for an indirect probe")
+    add("--loss", type=at_least(0), default=0, help="percentage of datagrams that are lost")
     add("--trials", type=at_least(2), default=200, help="crashes for each size")
-    add("--in-rounds", action="store_true", help="probe in turn, as Docker does, not at random")
+    add("--in-rounds", action="store_true", help="probe round-robin, as Docker does, not at random")
 
 
 def _group(size: int, tuning: Tuning, loss: int, seed: int) -> GossipGroup:
@@ -56,7 +56,7 @@ def crash(size: int, tuning: Tuning, loss: int, seed: int) -> tuple[int, float]:
     heard: dict[str, int] = {}
     while len(heard) <= size // 2:
         group.run(PROBE_INTERVAL)
-        for news in group.member_news:
+        for news in group.member_changes:
             if news.member == "n0":
                 heard.setdefault(news.node, news.at)
     times = list(heard.values())
@@ -91,9 +91,9 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
     yield "# SWIM: figures 2, 3a and 3b"
     yield (
         f"`simswarm.gossip` without Lifeguard, with k = {options.k}, {options.loss} % loss, and "
-        f"news only on probes, which go to members {order}. {options.trials} crashes for each "
-        "size; times are protocol periods. Unlike the paper's prototype it also pings over TCP. "
-        "Published values are in brackets."
+        f"updates piggybacked only on probes, which go to members {order}. {options.trials} "
+        "crashes for each size; times are protocol periods. Unlike the paper's prototype it also "
+        "pings over TCP. Published values are in brackets."
     )
     yield (
         "Agreement: the load within 10 %. The points of figure 3 have few samples, so ours only "

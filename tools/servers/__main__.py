@@ -16,16 +16,17 @@ from tools.servers.facts import CLOSE_SECONDS, CLOSE_SHARE, DOWNLOAD_FACTOR, Row
 from tools.servers.simulate import simulate
 
 GOSSIP = (
-    "By chance. Gossip suspects a node during the cut, and in some runs declares it dead just "
-    "after the cut has ended. Requests then fail until the tables are complete again. This happens "
-    "in real and in simulated runs of two nodes; the recordings are too few to compare how often."
+    "Random variation. Gossip suspects a node during the cut, and in some runs declares it dead "
+    "just after the cut has ended. Requests then fail until the tables are complete again. This "
+    "happens in real and in simulated runs of two nodes; the recordings are too few to compare how "
+    "often."
 )
 LINEAR = (
     "Since 6.5, Linux sends a SYN again after 1, 2, 3, 4, 5, 7 … s. simswarm keeps the slower rule "
     "of older kernels, 1, 3, 7 … s, which `cut-3.6s-doubling` has recorded."
 )
 ARP = (
-    "The proxy's kernel remembers the old task's MAC address for some tens of seconds, so requests "
+    "The proxy's kernel caches the old task's MAC address for some tens of seconds, so requests "
     "time out at first. simswarm has no ARP cache: they fail after 3 s from the beginning."
 )
 REASONS: dict[tuple[str, str], str] = {
@@ -38,7 +39,7 @@ REASONS: dict[tuple[str, str], str] = {
 }
 """Case and fact → the reason why it may differ."""
 
-HEAD = """# Requests: simswarm beside real servers
+HEAD = """# Requests: simswarm compared with real servers
 
 {origin}.
 
@@ -47,8 +48,8 @@ machine ({software}). The clients were on the manager, the server on the worker.
 Each case was recorded {runs} times and simulated with {seeds} seeds.
 
 Times are medians, with their range. They agree within {seconds} s or {percent:.0f} %, downloads
-within a factor of {factor}. Words agree if the same ones occur on both sides. `closed` means that
-the connection ended before the answer.
+within a factor of {factor}. Outcomes agree if the same values occur on both sides. `closed`
+means that the connection ended before the response.
 
 **Not recorded:** the kernel had neither IPVS nor netem. So no request went to a virtual IP or
 through the routing mesh, and the links had no added latency. The share of losses that cost a
@@ -63,12 +64,12 @@ STOPPED = {
 
 
 def description(case: Case) -> str:
-    """Say what is done in a case."""
+    """Return a description of the experiment of a case."""
     match case:
         case Cut():
             return (
-                f"The worker is cut off for {case.seconds} s. Requests use new and kept "
-                f"connections, with a timeout of {case.timeout} s. The real client has "
+                f"The worker is cut off for {case.seconds} s. Requests use new and persistent "
+                f"(`kept`) connections, with a timeout of {case.timeout} s. The real client has "
                 f"`tcp_syn_linear_timeouts={case.linear_timeouts}`."
             )
         case Stop():
@@ -89,12 +90,12 @@ def description(case: Case) -> str:
             )
         case Download():
             return (
-                f"Answers of {case.megabytes} MiB at {case.megabits_per_second} Mbit/s (CUBIC), "
+                f"Responses of {case.megabytes} MiB at {case.megabits_per_second} Mbit/s (CUBIC), "
                 f"with {case.loss} % loss each way and a timeout of {case.timeout} s."
             )
 
 
-def judge(name: str, seeds: int) -> list[Row]:
+def compare_case(name: str, seeds: int) -> list[Row]:
     """Compare the recording of a case with the runs of the first seeds."""
     case = CASES[name]
     return compare(case, load(name).runs, [simulate(case, seed) for seed in range(1, seeds + 1)])
@@ -120,14 +121,14 @@ def main() -> None:
     recordings = [load(name) for name in CASES]
     head = HEAD.format(
         origin=written_by(f"python -m tools.servers --seeds {chosen.seeds}"),
-        software="; ".join(sorted({one.software for one in recordings})),
-        runs=" or ".join(map(str, sorted({len(one.runs) for one in recordings}))),
+        software="; ".join(sorted({recording.software for recording in recordings})),
+        runs=" or ".join(map(str, sorted({len(recording.runs) for recording in recordings}))),
         seeds=chosen.seeds,
         seconds=CLOSE_SECONDS,
         percent=100 * CLOSE_SHARE,
         factor=DOWNLOAD_FACTOR,
     )
-    page = "\n".join([head, *(section(name, judge(name, chosen.seeds)) for name in CASES)])
+    page = "\n".join([head, *(section(name, compare_case(name, chosen.seeds)) for name in CASES)])
     print(page)
     chosen.out.mkdir(parents=True, exist_ok=True)
     (chosen.out / "servers.md").write_text(page)

@@ -45,17 +45,17 @@ class Host:
 
     def wire(self) -> None:
         """Create the host's network and connect it to the bridge."""
-        space, cable = f"lab{self._number}", f"lab0p{self._number}"
+        space, veth = f"lab{self._number}", f"lab0p{self._number}"
         if not Path(f"/run/netns/{space}").exists():
             run(f"ip netns add {space}")
-            run(f"ip link add {cable} type veth peer name eth0 netns {space}")
+            run(f"ip link add {veth} type veth peer name eth0 netns {space}")
             run(f"ip -n {space} addr add {self.address}/24 dev eth0")
             run(f"ip -n {space} link set eth0 up && ip -n {space} link set lo up")
             run(f"ip -n {space} route add default via {GATEWAY}")
-        run(f"ip link set {cable} master {BRIDGE} up")
+        run(f"ip link set {veth} master {BRIDGE} up")
 
     def boot(self) -> None:
-        """Start the engine with the data in its folder."""
+        """Start the engine with the data in its directory."""
         self._folder.mkdir(parents=True, exist_ok=True)
         self._socket.unlink(missing_ok=True)
         inside = (
@@ -90,10 +90,10 @@ class Host:
         return Path(f"/proc/{self._process.pid}/root{inside}")
 
     def ask(self, path: str, patience: float = 3.0) -> Any:
-        """Send a GET request to the engine and return the answer.
+        """Send a GET request to the engine and return the response.
 
         Raises:
-            OSError, http.client.HTTPException: the engine doesn't answer.
+            OSError, http.client.HTTPException: the engine doesn't respond.
             RuntimeError: it refuses the request.
         """
         connection = http.client.HTTPConnection("localhost", timeout=patience)
@@ -119,7 +119,7 @@ class Host:
                 time.sleep(0.1)
             else:
                 return
-        raise RuntimeError(f"{self.name} does not come up: see {self._folder}/log")
+        raise RuntimeError(f"{self.name} did not start: see {self._folder}/log")
 
     def docker(self, line: str) -> subprocess.CompletedProcess[str]:
         """Run a docker command on this engine."""

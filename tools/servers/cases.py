@@ -17,11 +17,11 @@ RECORDINGS = ROOT / "tests" / "data" / "servers"
 PORT = 8080
 
 Outcome = Literal["ok", "no address", "refused", "closed", "timeout", "bad gateway"]
-"""`closed`: the connection ended before the answer, by FIN or RST."""
+"""`closed`: the connection ended before the response, by FIN or RST."""
 
 
 class Cut(msgspec.Struct, frozen=True):
-    """The worker's packets vanish for a time. Flows: `new` and `kept` connections."""
+    """A temporary partition of the worker. Flows: `new` and `kept` (persistent) connections."""
 
     seconds: float
     linear_timeouts: int = 4
@@ -56,7 +56,7 @@ class Replace(msgspec.Struct, frozen=True):
 
 
 class Download(msgspec.Struct, frozen=True):
-    """Large answers cross a link that loses a percentage of packets each way. Flow: `new`."""
+    """Large responses cross a link that loses packets in both directions. Flow: `new`."""
 
     loss: int
     megabytes = 2

@@ -1,4 +1,4 @@
-"""Sends HTTP requests from a network namespace, and notes how each one ends."""
+"""Sends HTTP requests from a network namespace, and records the outcome of each request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Derives the same facts from real and simulated runs, and judges if they agree."""
+"""Derives the same facts from real and simulated runs, and checks whether they agree."""
 
 from __future__ import annotations
 
@@ -84,7 +84,10 @@ def _cut(run: Run) -> Iterator[Fact]:
     for flow in ("new", "kept"):
         during = _sent(run, flow, run.times["cut"], run.times["healed"])
         yield f"{flow}: slowest request", max(request.duration for request in during)
-        yield f"{flow}: mean of those sent during the cut", mean(one.duration for one in during)
+        yield (
+            f"{flow}: mean of those sent during the cut",
+            mean(request.duration for request in during),
+        )
 
 
 def _stop(run: Run) -> Iterator[Fact]:
@@ -112,7 +115,9 @@ def _replace(run: Run) -> Iterator[Fact]:
 
 
 def _sent(run: Run, flow: str, start: float = 0, end: float = float("inf")) -> list[Request]:
-    found = [one for one in run.requests if one.flow == flow and start <= one.sent < end]
+    found = [
+        request for request in run.requests if request.flow == flow and start <= request.sent < end
+    ]
     assert found, f"no request of {flow} between {start} and {end}"
     return found
 

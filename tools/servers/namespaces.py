@@ -24,7 +24,7 @@ def enter(namespace: Path) -> None:
 
 
 async def look_up(namespace: Path, name: str, timeout: float) -> list[str]:
-    """Ask Docker's resolver in a container for a name's addresses; none if it doesn't answer."""
+    """Ask Docker's resolver in a container for a name's addresses; none if it doesn't reply."""
     labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))
     query = struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + labels + struct.pack("!B2H", 0, 1, 1)
     with suppress(OSError):  # Docker passes an unknown name on to servers that don't exist.
@@ -34,7 +34,7 @@ async def look_up(namespace: Path, name: str, timeout: float) -> list[str]:
 
 
 async def _ask(namespace: Path, request: bytes, timeout: float) -> bytes:
-    """Send a datagram to the resolver of a network namespace, and return the answer."""
+    """Send a datagram to the resolver of a network namespace, and return the response."""
     enter(namespace)
     loop = asyncio.get_running_loop()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as own:

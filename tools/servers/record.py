@@ -114,8 +114,10 @@ class Recorder:
         while self._containers("web") or self._containers("proxy"):
             time.sleep(0.5)
         requests = tuple(
-            replace(one, sent=round(one.sent - began, 3), duration=round(one.duration, 3))
-            for one in seen.requests
+            replace(
+                request, sent=round(request.sent - began, 3), duration=round(request.duration, 3)
+            )
+            for request in seen.requests
         )
         times = {event: round(t - began, 3) for event, t in seen.times.items()}
         return Run(requests, times, seen.exit_code)
@@ -204,8 +206,8 @@ class Recorder:
         limit = f"rate {case.megabits_per_second}mbit burst 32k latency 100ms"
         run(f"{server} tc qdisc add dev eth0 root tbf {limit}")
         await _until_answered(Client("", self._inside, "web", 1))
-        chance = f"-m statistic --mode random --probability {case.loss / 100}"
-        rule = f"INPUT -p udp --dport 4789 {chance} -j DROP"
+        random_match = f"-m statistic --mode random --probability {case.loss / 100}"
+        rule = f"INPUT -p udp --dport 4789 {random_match} -j DROP"
         for space in ("lab1", "lab2"):
             run(f"nsenter --net=/run/netns/{space} iptables -I {rule}")
         client = Client("new", self._inside, "web", case.timeout, "/large")
@@ -223,7 +225,11 @@ class Recorder:
         filters = {"label": [f"com.docker.swarm.service.name={service}"], "status": states}
         query = json.dumps(filters, separators=(",", ":"))
         path = f"/containers/json?all=1&filters={query}"
-        return [one["Id"] for host in (self._manager, self._worker) for one in host.ask(path, 30)]
+        return [
+            container["Id"]
+            for host in (self._manager, self._worker)
+            for container in host.ask(path, 30)
+        ]
 
     def _container(self, service: str) -> str:
         """Wait until a container of the service has started, and return its id."""
@@ -256,7 +262,9 @@ async def _during(
     def is_over(sent: int) -> bool:
         return sent == count if count else task.done()
 
-    flows: list[list[Request]] = await asyncio.gather(*(one.send(rate, is_over) for one in clients))
+    flows: list[list[Request]] = await asyncio.gather(
+        *(client.send(rate, is_over) for client in clients)
+    )
     return Run(tuple(request for flow in flows for request in flow), await task)
 
 
@@ -269,7 +277,7 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=RECORDINGS)
     chosen = parser.parse_args()
     if unknown := set(chosen.names) - set(CASES):
-        parser.error(f"no case of this name: {', '.join(sorted(unknown))}")
+        parser.error(f"unknown case: {', '.join(sorted(unknown))}")
     if missing := [name for name in (NGINX, ECHO) if not (chosen.nginx / name).exists()]:
         parser.error(f"{chosen.nginx / missing[0]} is missing: install nginx-light, or use --nginx")
     with tempfile.TemporaryDirectory() as folder:
@@ -285,7 +293,10 @@ def main() -> None:
                 runs = tuple(recorder.record(CASES[name]) for _ in range(chosen.runs))
                 software = f"Docker {docker}, nginx {nginx}, Linux {linux}"
                 save(name, Recording(software, runs), chosen.out)
-                print(f"{name}: {sum(len(one.requests) for one in runs)} requests", flush=True)
+                print(
+                    f"{name}: {sum(len(recorded_run.requests) for recorded_run in runs)} requests",
+                    flush=True,
+                )
         finally:
             bed.down()
 

@@ -1,4 +1,4 @@
-"""Runs the cases in the simulator."""
+"""Simulates the nginx experiments that `cases.py` defines."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ OUTCOMES: dict[str, Outcome] = {
     simulated.SERVER_ERROR: "bad gateway",
 }
 BEGIN = 10
-"""The time of the first event. Kept connections are open by then, and slow requests under way."""
+"""The time of the first event. By then, persistent connections and slow requests have started."""
 PUBLISHED = [{"mode": "host", "published": PORT, "target": 80}]
 
 
 @dataclass
-class _NotingClient:
-    """A flow's client that notes every outcome; the trace has only the failures."""
+class _RecordingClient:
+    """A flow's client that records every outcome, since the trace has only the failures."""
 
     client: simulated.Client
     outcomes: list[simulated.Outcome]
@@ -63,19 +63,29 @@ def simulate(case: Case, seed: int) -> Run:
     assert not runner.begin_failure, runner.begin_failure
     noted: dict[str, list[simulated.Outcome]] = {}
     for state in runner.simulation.traffic.flows:
-        state.client = _NotingClient(state.client, noted.setdefault(state.name, []))
+        state.client = _RecordingClient(state.client, noted.setdefault(state.name, []))
     first = list(runner.world.hosts["w1"].engine.containers.values())
     runner.play()
     origin, trace = runner.world.origin, runner.finish().trace
     requests = tuple(
-        Request(flow, (one.sent - origin) / SECOND, one.latency / SECOND, OUTCOMES[one.error])
+        Request(
+            flow,
+            (outcome.sent - origin) / SECOND,
+            outcome.latency / SECOND,
+            OUTCOMES[outcome.error],
+        )
         for flow, outcomes in noted.items()
-        for one in sorted(outcomes, key=lambda one: one.sent)
-        if (runner.end - one.sent + origin) / SECOND > case.timeout
+        for outcome in sorted(outcomes, key=lambda outcome: outcome.sent)
+        if (runner.end - outcome.sent + origin) / SECOND > case.timeout
     )
     records = [record for record in trace.records("engine.container") if record.t >= 0]
-    times = {(one.get("service"), one.get("action")): one.t / SECOND for one in reversed(records)}
-    exit_code = next((one.get("exit_code") for one in records if one.get("action") == "die"), None)
+    times = {
+        (record.get("service"), record.get("action")): record.t / SECOND
+        for record in reversed(records)
+    }
+    exit_code = next(
+        (record.get("exit_code") for record in records if record.get("action") == "die"), None
+    )
     match case:
         case Cut():
             return Run(requests, {"cut": BEGIN, "healed": BEGIN + case.seconds})
@@ -91,7 +101,9 @@ def simulate(case: Case, seed: int) -> Run:
                 requests, updates | {f"new {s}": times[s, "start"] for s in ("web", "proxy")}
             )
         case Download():
-            return Run(tuple(one for one in requests if one.sent >= BEGIN)[: case.count])
+            return Run(
+                tuple(request for request in requests if request.sent >= BEGIN)[: case.count]
+            )
 
 
 def scenario(case: Case) -> Json:

@@ -5,7 +5,7 @@ It boots such a machine in QEMU, and runs `scenario.yaml` there with both kinds 
 them. The exit code is 0 if everything has worked.
 
 The machine is too slow to send every request in time, so `availability` is often undecided. Here a
-way works if no request has failed, and enough of them were sent.
+route counts as working if no request has failed, and enough of them were sent.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.live.hosts.choice import find_machines
-from simswarm.live.hosts.image import host_image
+from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
 from tools.origin import written_by
 from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
@@ -36,11 +36,11 @@ _UNMEASURED = re.compile(r"(\d+) requests? of '\w+' went unmeasured: ")
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--out", type=Path, default=Path("results"), help="the page's folder")
+    parser.add_argument("--out", type=Path, default=Path("results"), help="the output directory")
     out = parser.parse_args().out
     origin = written_by("python -m tools.stock_kernel")
     with Machine(find_machines(())[0]) as local:
-        image = host_image(local, "bookworm", _say)
+        image = ensure_host_image(local, "bookworm", _say)
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         _say("building the disk")
@@ -48,24 +48,26 @@ def main() -> int:
         _say("booting")
         with booted(folder) as url:
             info = json.loads(docker("--host", url, "info", "--format", "{{json .}}"))
-            lacks = _live("check", url, folder)["backend"]["lacks"]
+            missing = _live("check", url, folder)["backend"]["lacks"]
             results = [_live("run", url, folder, "--swarm", swarm) for swarm in SWARMS]
             left = docker("--host", url, "ps", "-aq") + docker("--host", url, "volume", "ls", "-q")
     out.mkdir(parents=True, exist_ok=True)
-    page = _page(info, [lack["text"] for lack in lacks], results, len(left.split()), origin)
+    page = _page(info, [feature["text"] for feature in missing], results, len(left.split()), origin)
     (out / "stock-kernel.md").write_text(page)
     print(page)
-    return 0 if not lacks and not left and all(map(has_worked, results)) else 1
+    return 0 if not missing and not left and all(map(has_worked, results)) else 1
 
 
 def has_worked(result: Json) -> bool:
     """True if a run was observed to its end, broke no invariant, and everything in it worked."""
     is_sound = result["verdict"] != "fail" and not result["live"].get("undecided")
-    return is_sound and all(_outcome(one).startswith("works") for one in result["expectations"])
+    return is_sound and all(
+        _outcome(expectation).startswith("works") for expectation in result["expectations"]
+    )
 
 
 def _outcome(expectation: Json) -> str:
-    """Judge an expectation by function, in words that begin with `works` if it does."""
+    """Describe an expectation's outcome, ignoring timing. Success begins with `works`."""
     verdict, message = expectation["verdict"], expectation["message"]
     if verdict == "pass":
         return "works"
@@ -91,10 +93,13 @@ def _live(verb: str, url: str, folder: Path, *options: str) -> Json:
     return answer
 
 
-def _page(info: Json, lacks: list[str], results: list[Json], left: int, origin: str) -> str:
-    security = [one.split(",")[0].removeprefix("name=") for one in info["SecurityOptions"]]
-    verdicts = [{one["name"]: _outcome(one) for one in run["expectations"]} for run in results]
-    rows = [(name, *(one.get(name, "") for one in verdicts)) for name in verdicts[0]]
+def _page(info: Json, missing: list[str], results: list[Json], left: int, origin: str) -> str:
+    security = [option.split(",")[0].removeprefix("name=") for option in info["SecurityOptions"]]
+    verdicts = [
+        {expectation["name"]: _outcome(expectation) for expectation in run["expectations"]}
+        for run in results
+    ]
+    rows = [(name, *(verdict.get(name, "") for verdict in verdicts)) for name in verdicts[0]]
     rows.append(("**the run**", *("works" if has_worked(run) else "FAILS" for run in results)))
     lines = [
         "# Hosts on a stock kernel",
@@ -111,7 +116,7 @@ def _page(info: Json, lacks: list[str], results: list[Json], left: int, origin: 
         f"cgroup v{info['CgroupVersion']} ({info['CgroupDriver']}).",
         f"- Its engine: {info['ServerVersion']} with {', '.join(security)}. "
         f"The hosts' engines: {results[0]['live']['engine_version']}.",
-        f"- What `live check` says it lacks (it also tries IPVS): {'; '.join(lacks) or 'nothing'}.",
+        f"- Missing according to `live check` (including IPVS): {'; '.join(missing) or 'nothing'}.",
         f"- Containers and volumes left on it: {left}.",
         "",
         f"{origin}.",

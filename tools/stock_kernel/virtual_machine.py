@@ -52,10 +52,10 @@ def build_disk(folder: Path, image: str) -> None:
 
 @contextlib.contextmanager
 def booted(folder: Path) -> Iterator[str]:
-    """Boot the disk in a folder, and yield its engine's `DOCKER_HOST`.
+    """Boot the disk in a directory, and yield its engine's `DOCKER_HOST`.
 
     Raises:
-        RuntimeError: the engine doesn't answer.
+        RuntimeError: the engine doesn't respond.
     """
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
@@ -76,7 +76,7 @@ def booted(folder: Path) -> Iterator[str]:
             while not _answers(url):
                 if qemu.poll() is not None or time.monotonic() > limit:
                     tail = console.read_text(errors="replace")[-2000:] if console.exists() else ""
-                    raise RuntimeError(f"the virtual machine's engine doesn't answer\n{tail}")
+                    raise RuntimeError(f"the virtual machine's engine doesn't respond\n{tail}")
                 time.sleep(2)
             yield url
         finally:

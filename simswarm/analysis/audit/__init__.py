@@ -1,8 +1,8 @@
-"""`simswarm audit`: tries on a stack what happens to every swarm, and then tries the fixes.
+"""`simswarm audit`: injects common faults into a stack, reports weaknesses, and tests fixes.
 
-    subject ──> profiles ──> experiments ──> observations ──> findings ──> fixes
+     input  ──> profiles ──> experiments ──> observations ──> findings ──> fixes
        ^                                                                     │
        └──────────────── the same again, with the override ──────────────────┘
 
-`auditor` runs these steps, and `report` has their result; `showing` and `page` present it.
+`auditor` runs these steps, `report` holds the result, and `formatting` and `page` render it.
 """

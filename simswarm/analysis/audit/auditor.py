@@ -1,9 +1,9 @@
-"""Runs an audit: the experiments on the stack, and then on the stack with its fixes.
+"""Runs an audit: fault injection experiments on a stack, first without and then with fixes.
 
 Invariants:
-    I1. The report depends on the subject alone, not on the order in which workers finish.
+    I1. The report depends on the input alone, not on the order in which workers finish.
     I2. A fix is reported only after all experiments were run with it.
-    I3. After Ctrl-C the report has what was found until then, and says that it is incomplete.
+    I3. After Ctrl-C the report contains the findings so far, and is marked as interrupted.
 """
 
 from __future__ import annotations
@@ -15,90 +15,111 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from simswarm.analysis.audit.checks import FOR_GOOD, NO_ELIGIBLE_NODE, duration, loss
+from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
+from simswarm.analysis.audit.checks import (
+    INDEFINITE,
+    NO_ELIGIBLE_NODE,
+    compute_downtime,
+    format_seconds,
+)
 from simswarm.analysis.audit.experiments import (
-    MOST_ATTEMPTS,
+    MAX_TESTED_ATTEMPTS,
     START_TIMES,
     Baseline,
     Experiment,
     Patch,
     Release,
     Setup,
-    describe,
+    describe_experiment,
 )
-from simswarm.analysis.audit.findings import Finding, Key, findings
-from simswarm.analysis.audit.fixes import UNSAFE, Changes, Proposal, changes, proposals
+from simswarm.analysis.audit.findings import Finding, Key, build_findings
+from simswarm.analysis.audit.fixes import (
+    UNSAFE,
+    Changes,
+    Proposal,
+    build_proposals,
+    combine_proposals,
+)
 from simswarm.analysis.audit.observation import Observation, observe
 from simswarm.analysis.audit.profiles import (
-    assumed_to_end,
-    find_oversized,
-    left_out,
-    profiles,
-    reduce_oversized,
+    build_downsizing_overrides,
+    build_profiles,
+    find_excluded_services,
+    find_likely_one_shots,
+    find_oversized_services,
 )
-from simswarm.analysis.audit.report import Entry, Fix, Report, assumptions, effects
-from simswarm.analysis.audit.subject import Subject, read_subject
-from simswarm.runner.executor import process_pool, result_of
-from simswarm.scenario.loading.write import flow
+from simswarm.analysis.audit.report import Entry, Fix, Report, list_assumptions, summarize_effects
+from simswarm.runner.executor import create_process_pool, get_job_result
+from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model.audit import Acceptance
 from simswarm.scenario.text.settings import FlagValue
 
 Progress = Callable[[int, int, str], None]
-"""Called with the numbers of finished and of planned runs, and with the present step."""
+"""Callback that receives the number of finished runs, the number of planned runs, and the name of
+the current phase.
+"""
 _LOSES_REQUESTS = "deploy-loses-requests"
-_OF_PINS = ("single-node", "patching")
-_PINNED = "it is down for as long as that node is, also while the node is patched"
-_LACK_OF_ROOM = ("no-room", "update-stuck", "never-starts")
+_CHECKS_AFFECTED_BY_PINS = ("single-node", "patching")
+_PINNING_TRADEOFF = "the pinned node is a single point of failure, also during maintenance"
+_CAPACITY_CHECKS = ("no-room", "update-stuck", "never-starts")
 _MAX_TASKS_TO_VARY = 10
-"""Other start-up times only refine a finding, which is not worth minutes of work on many tasks."""
+"""The largest task count for which a release is repeated with other start-up times. Those runs only
+refine a finding, and take minutes for large services.
+"""
 
 
 @dataclass
-class Examination:
-    """The experiments on one version of a stack, as far as they have come."""
+class StackResults:
+    """The observations and findings collected so far for one version of a stack."""
 
     setup: Setup
     observations: dict[Experiment, Observation] = field(default_factory=dict)
     never_running: list[Finding] = field(default_factory=list)
-    """The findings about services that had to be left out, because they never run."""
+    """The findings about services that were excluded from the experiments because they never start.
+    """
     unchecked: list[str] = field(default_factory=list)
     findings: dict[Key, Finding] = field(default_factory=dict)
     """All findings, the worst first."""
 
     def add(self, observations: Mapping[Experiment, Observation]) -> None:
-        """Add observations, and bring the findings up to date."""
+        """Add observations, and recompute the findings."""
         self.observations |= observations
-        found = [*self.never_running, *findings(self.setup, self.observations)]
-        self.findings = {one.key: one for one in sorted(found, key=lambda one: one.order)}
+        combined = [*self.never_running, *build_findings(self.setup, self.observations)]
+        combined.sort(key=lambda finding: finding.order)
+        self.findings = {finding.key: finding for finding in combined}
 
 
 class Auditor:
-    """Runs one audit on some workers."""
+    """Runs the experiments of one audit on a pool of worker processes."""
 
     def __init__(self, pool: Executor, progress: Progress | None = None) -> None:
         self._pool, self._progress = pool, progress
         self._done = self._planned = 0
         self._step = ""
 
-    def audit(self, subject: Subject, against: Subject | None = None) -> Report:
-        """Audit a stack. With `against`, findings that this older one has too aren't new.
+    def audit(self, audit_input: AuditInput, against: AuditInput | None = None) -> Report:
+        """Audit a stack, and return the report.
+
+        Args:
+            audit_input: The stack and its cluster.
+            against: An older version of the stack. Findings that it also has are not marked as new.
 
         Raises:
-            ScenarioError: the swarm refuses a stack.
+            ScenarioError: The swarm refuses to deploy a stack.
         """
-        first, old = _prepare(subject), None
-        setup = first.setup
+        original, old = _select_services(audit_input), None
+        setup = original.setup
         fixes: dict[Key, Fix] = {}
         advice: dict[Key, str] = {}
-        chosen = changes((), subject.version)
-        if not setup.profiles and not first.unchecked:
-            first.unchecked.append("no service seems to run all the time (audit.one_shot)")
+        chosen = combine_proposals((), audit_input.version)
+        if not setup.profiles and not original.unchecked:
+            original.unchecked.append("no service appears to be long-running (audit.one_shot)")
         is_interrupted = False
         try:
-            self._examine(first, "experiments", varies=True)
+            self._run_all_experiments(original, "experiments", vary_start_times=True)
             if against is not None:
-                old = self._examine(_prepare(against), "the old stack").findings
-            fixes, advice, chosen = self._try_proposals(setup, first)
+                old = self._run_all_experiments(_select_services(against), "the old stack").findings
+            fixes, advice, chosen = self._test_proposed_fixes(setup, original)
         except KeyboardInterrupt:
             is_interrupted = True
         entries = [
@@ -106,262 +127,379 @@ class Auditor:
                 finding,
                 fixes.get(key),
                 advice.get(key, ""),
-                _reason_to_accept(finding, subject.settings.accept),
+                _find_acceptance_reason(finding, audit_input.settings.accept),
                 is_new=old is None or finding.is_worse_than(old.get(key)),
             )
-            for key, finding in first.findings.items()
+            for key, finding in original.findings.items()
         ]
         return Report(
-            subject.name,
-            setup.profiles,
-            tuple(entries),
-            tuple(assumptions(setup, left_out(subject))),
-            (*first.unchecked, *_doubts(first), *_open_questions(first)),
-            effects(first.setup, first.observations),
-            chosen,
-            subject.version,
-            self._done,
-            is_interrupted,
+            name=audit_input.name,
+            profiles=setup.profiles,
+            entries=tuple(entries),
+            assumptions=tuple(list_assumptions(setup, find_excluded_services(audit_input))),
+            unchecked=(
+                *original.unchecked,
+                *_describe_incomplete_experiments(original),
+                *_describe_suspicious_results(original),
+            ),
+            effects=summarize_effects(original.setup, original.observations),
+            changes=chosen,
+            version=audit_input.version,
+            runs=self._done,
+            is_interrupted=is_interrupted,
         )
 
     # ── experiments ──────────────────────────────────────────────────────────────────────────
 
-    def _examine(self, exam: Examination, step: str, *, varies: bool = False) -> Examination:
-        """Run all experiments. `varies`: also with other start-up times, where those matter."""
-        self._step = step
-        if not self._observe_baseline(exam):
-            return exam
-        self._run(exam, exam.setup.experiments())
-        more: list[Experiment] = []
-        if not (patched := exam.observations[Patch()]).doubt:
-            more += exam.setup.after_patch(patched)
-        else:
-            more += exam.setup.retry_patch(patched)
-        losing = [one.service for one in exam.findings.values() if one.check == _LOSES_REQUESTS]
-        for name, profile in exam.setup.profiles.items():
-            can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
-            if varies and name in losing and can_vary:
-                more += [Release(name, "good", time) for time in START_TIMES]
-        self._run(exam, more)
-        return exam
+    def _run_all_experiments(
+        self, stack_results: StackResults, phase_name: str, *, vary_start_times: bool = False
+    ) -> StackResults:
+        """Run all experiments on one version of the stack.
 
-    def _observe_baseline(self, exam: Examination) -> bool:
-        """Leave out the services that never run, and observe the others; False if none is left."""
-        while exam.setup.profiles:
-            self._run(exam, [Baseline()])
-            baseline = exam.observations.pop(Baseline())
+        With `vary_start_times`, releases that lose requests are repeated with other start-up times.
+        """
+        self._step = phase_name
+        if not self._observe_baseline(stack_results):
+            return stack_results
+        self._run_experiments(stack_results, stack_results.setup.list_experiments())
+        more: list[Experiment] = []
+        if not (patched := stack_results.observations[Patch()]).incomplete_reason:
+            more += stack_results.setup.list_crashes_after_patch(patched)
+        else:
+            more += stack_results.setup.list_patch_retries(patched)
+        services_losing_requests = [
+            finding.service
+            for finding in stack_results.findings.values()
+            if finding.check == _LOSES_REQUESTS
+        ]
+        for name, profile in stack_results.setup.profiles.items():
+            can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
+            if vary_start_times and name in services_losing_requests and can_vary:
+                more += [Release(name, "good", time) for time in START_TIMES]
+        self._run_experiments(stack_results, more)
+        return stack_results
+
+    def _observe_baseline(self, stack_results: StackResults) -> bool:
+        """Observe the stack without faults, excluding services that never start.
+
+        Return False if no baseline could be established, so that no experiment can run.
+        """
+        while stack_results.setup.profiles:
+            self._run_experiments(stack_results, [Baseline()])
+            baseline = stack_results.observations.pop(Baseline())
             failing = {
                 name: NO_ELIGIBLE_NODE
-                for name, profile in exam.setup.profiles.items()
+                for name, profile in stack_results.setup.profiles.items()
                 if profile.is_global_without_nodes
             }
             if not baseline.has_begun:
                 services = baseline.services.items()
                 failing |= {name: effect.shortage for name, effect in services if effect.shortage}
             elif not failing:
-                exam.setup = replace(exam.setup, baseline=baseline)
+                stack_results.setup = replace(stack_results.setup, baseline=baseline)
                 return True
             if not failing:
-                exam.unchecked.append(f"the whole stack: {baseline.doubt}")
+                stack_results.unchecked.append(f"the whole stack: {baseline.incomplete_reason}")
                 return False
-            exam.never_running += findings(exam.setup, {Baseline(): baseline})
-            hint = "" if exam.setup.subject.is_cluster_known else "; describe your nodes with --on"
-            exam.unchecked += [
+            stack_results.never_running += build_findings(
+                stack_results.setup, {Baseline(): baseline}
+            )
+            hint = (
+                ""
+                if stack_results.setup.audit_input.is_cluster_known
+                else "; describe your nodes with --on"
+            )
+            stack_results.unchecked += [
                 f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
             ]
-            exam.setup = _setup(exam.setup.subject.without(failing))
+            stack_results.setup = _build_experiment_setup(
+                stack_results.setup.audit_input.without_services(failing)
+            )
         return False
 
-    def _run(self, exam: Examination, experiments: Iterable[Experiment]) -> None:
-        """Run experiments, and add their observations in the given order, even after Ctrl-C."""
+    def _run_experiments(
+        self, stack_results: StackResults, experiments: Iterable[Experiment]
+    ) -> None:
+        """Run experiments in parallel, and record their observations in the given order.
+
+        Finished observations are kept even after Ctrl-C.
+        """
         jobs = {
-            one: self._pool.submit(observe, exam.setup.job(one))
-            for one in dict.fromkeys(experiments)
+            experiment: self._pool.submit(observe, stack_results.setup.build_job(experiment))
+            for experiment in dict.fromkeys(experiments)
         }
         self._planned += len(jobs)
         finished = {}
         try:
             for job in as_completed(jobs.values()):
-                finished[job] = result_of(job)
+                finished[job] = get_job_result(job)
                 self._done += 1
                 if self._progress is not None:
                     self._progress(self._done, self._planned, self._step)
         finally:
-            exam.add({one: finished[job] for one, job in jobs.items() if job in finished})
+            stack_results.add(
+                {experiment: finished[job] for experiment, job in jobs.items() if job in finished}
+            )
 
     # ── fixes ────────────────────────────────────────────────────────────────────────────────
 
-    def _try_proposals(
-        self, whole: Setup, first: Examination
+    def _test_proposed_fixes(
+        self, setup: Setup, original: StackResults
     ) -> tuple[dict[Key, Fix], dict[Key, str], Changes]:
-        """Try all proposals together, without those that do harm or don't help.
+        """Test all proposed fixes together, and drop the fixes that are harmful or ineffective.
 
         Returns:
-            The fixes, advice for the other findings, and the changes that the fixes make up.
+            The fixes, advice for the other findings, and the combined changes of the fixes.
         """
-        before, accepted = first.findings, whole.subject.settings.accept
-        proposed = proposals(replace(whole, baseline=first.setup.baseline), list(before.values()))
-        advice = {key: one.words for key, one in proposed.items() if not one.keys}
+        before, accepted = original.findings, setup.audit_input.settings.accept
+        proposed = build_proposals(
+            replace(setup, baseline=original.setup.baseline), list(before.values())
+        )
+        advice = {
+            key: proposal.description for key, proposal in proposed.items() if not proposal.keys
+        }
         chosen = {
-            key: one
-            for key, one in proposed.items()
-            if one.keys and not _reason_to_accept(before[key], accepted)
+            key: proposal
+            for key, proposal in proposed.items()
+            if proposal.keys and not _find_acceptance_reason(before[key], accepted)
         }
         while True:
-            for key in _without_their_pins(chosen, proposed):
-                advice[key] = f"{UNSAFE}: {chosen.pop(key).words}"
+            for key in _find_unpinned_proposals(chosen, proposed):
+                advice[key] = f"{UNSAFE}: {chosen.pop(key).description}"
             if not chosen:
-                return {}, advice, changes((), whole.subject.version)
-            together = changes(
-                ((key[1] or "", one) for key, one in chosen.items()), whole.subject.version
+                return {}, advice, combine_proposals((), setup.audit_input.version)
+            combined = combine_proposals(
+                ((key[1] or "", proposal) for key, proposal in chosen.items()),
+                setup.audit_input.version,
             )
-            trial = self._try(whole, together.complete, together.labels, together.version)
-            if withdrawn := dict(_withdrawn(chosen, first, trial)):
+            trial = self._run_trial(setup, combined.complete, combined.labels, combined.version)
+            if withdrawn := dict(_find_proposals_to_drop(chosen, original, trial)):
                 advice |= withdrawn
-                chosen = {key: one for key, one in chosen.items() if key not in withdrawn}
+                chosen = {key: proposal for key, proposal in chosen.items() if key not in withdrawn}
                 continue
-            alone = trial
-            if together.by_hand and together.override:
-                alone = self._try(whole, together.override, together.labels, whole.subject.version)
-            elif together.by_hand:
-                alone = first
-            fixes = {key: _fix(key, one, first, trial, alone) for key, one in chosen.items()}
-            return fixes, advice, together
+            override_trial = trial
+            if combined.by_hand and combined.override:
+                override_trial = self._run_trial(
+                    setup, combined.override, combined.labels, setup.audit_input.version
+                )
+            elif combined.by_hand:
+                override_trial = original
+            fixes = {
+                key: _build_tested_fix(key, proposal, original, trial, override_trial)
+                for key, proposal in chosen.items()
+            }
+            return fixes, advice, combined
 
-    def _try(
+    def _run_trial(
         self, setup: Setup, keys: Mapping[str, Any], labels: Mapping[str, str], version: str | None
-    ) -> Examination:
-        changed = _setup(setup.subject.overridden(keys, labels, version))
-        return self._examine(Examination(changed), "trying the fixes")
+    ) -> StackResults:
+        changed = _build_experiment_setup(setup.audit_input.with_override(keys, labels, version))
+        return self._run_all_experiments(StackResults(changed), "testing the fixes")
 
 
-def _prepare(subject: Subject) -> Examination:
-    """Choose the services to audit. Leaving one out is "not checked", unless the user chose to."""
-    subject = subject.without(left_out(subject))
+def _select_services(audit_input: AuditInput) -> StackResults:
+    """Choose the services to audit, and list the skipped ones as "not checked".
+
+    Services that the user has declared as not long-running are excluded without such an entry.
+    """
+    audit_input = audit_input.without_services(find_excluded_services(audit_input))
     skipped = {
         name: f"{reason}; list it under audit.one_shot, or write one_shot: [] to audit it (--on)"
-        for name, reason in assumed_to_end(subject).items()
+        for name, reason in find_likely_one_shots(audit_input).items()
     }
-    oversized, reduced = find_oversized(subject), reduce_oversized(subject)
+    oversized, reduced = (
+        find_oversized_services(audit_input),
+        build_downsizing_overrides(audit_input),
+    )
     if reduced:
-        subject = subject.overridden(reduced, {}, subject.version)
-    skipped |= find_oversized(subject)
+        audit_input = audit_input.with_override(reduced, {}, audit_input.version)
+    skipped |= find_oversized_services(audit_input)
     unchecked = [f"{name}, since it {reason}" for name, reason in skipped.items()]
     unchecked += [
-        f"{name} as written, since it {oversized[name]}. Its results are for {flow(keys)}"
+        f"{name} as written, since it {oversized[name]}. "
+        f"Its results are for {format_flow_style(keys)}"
         for name, keys in reduced.items()
         if name not in skipped
     ]
-    return Examination(_setup(subject.without(skipped)), unchecked=unchecked)
+    return StackResults(
+        _build_experiment_setup(audit_input.without_services(skipped)), unchecked=unchecked
+    )
 
 
-def _setup(subject: Subject) -> Setup:
-    return Setup(subject, profiles(subject))
+def _build_experiment_setup(audit_input: AuditInput) -> Setup:
+    return Setup(audit_input, build_profiles(audit_input))
 
 
-def _reason_to_accept(finding: Finding, accepted: Sequence[Acceptance]) -> str:
-    fitting = (one for one in accepted if one.service in (None, finding.service))
-    return next((one.reason for one in fitting if one.check == finding.check), "")
+def _find_acceptance_reason(finding: Finding, accepted_findings: Sequence[Acceptance]) -> str:
+    matching = (
+        acceptance
+        for acceptance in accepted_findings
+        if acceptance.service in (None, finding.service)
+    )
+    return next(
+        (acceptance.reason for acceptance in matching if acceptance.check == finding.check), ""
+    )
 
 
-def _doubts(exam: Examination) -> Iterator[str]:
+def _describe_incomplete_experiments(stack_results: StackResults) -> Iterator[str]:
     """Describe the experiments without a result; those with the same reason share a line."""
-    by_doubt: dict[str, list[str]] = {}
+    by_reason: dict[str, list[str]] = {}
     retry = ""
-    for experiment, seen in exam.observations.items():
-        if seen.doubt:
-            by_doubt.setdefault(seen.doubt, []).append(describe(experiment))
+    for experiment, observation in stack_results.observations.items():
+        if observation.incomplete_reason:
+            by_reason.setdefault(observation.incomplete_reason, []).append(
+                describe_experiment(experiment)
+            )
         elif isinstance(experiment, Patch) and experiment.restarted:
-            retry = f"; the other services' results are for {describe(experiment)}"
-    for doubt, names in by_doubt.items():
-        note = retry if describe(Patch()) in names else ""
-        yield f"{', '.join(dict.fromkeys(names))}: {doubt}{note}"
+            retry = f"; the other services' results are for {describe_experiment(experiment)}"
+    for incomplete_reason, names in by_reason.items():
+        note = retry if describe_experiment(Patch()) in names else ""
+        yield f"{', '.join(dict.fromkeys(names))}: {incomplete_reason}{note}"
 
 
-def _open_questions(exam: Examination) -> Iterator[str]:
-    """Describe what may be a weakness, although no check could say so."""
-    for name, profile in exam.setup.profiles.items():
+def _describe_suspicious_results(stack_results: StackResults) -> Iterator[str]:
+    """Describe suspicious results that no check could confirm as a weakness."""
+    for name, profile in stack_results.setup.profiles.items():
         attempts = profile.restart.max_attempts
-        if attempts > MOST_ATTEMPTS and not profile.restart.window:
-            yield f"{name} after {attempts} restarts: without a window, it isn't replaced then"
-        seen = exam.observations.get(Release(name, "good"))
-        if seen is None or seen.doubt or ("update-stuck", name) in exam.findings:
+        if attempts > MAX_TESTED_ATTEMPTS and not profile.restart.window:
+            yield (
+                f"{name} after {attempts} restarts: with no restart window, its task "
+                "is not replaced"
+            )
+        observation = stack_results.observations.get(Release(name, "good"))
+        if (
+            observation is None
+            or observation.incomplete_reason
+            or ("update-stuck", name) in stack_results.findings
+        ):
             continue
-        effect, release = seen.services[name], f"a good release of {name}"
-        if effect.pending and not exam.setup.subject.is_cluster_known:
+        effect, release = observation.services[name], f"a good release of {name}"
+        if effect.pending and not stack_results.setup.audit_input.is_cluster_known:
             yield f"{release}: {effect.pending}; describe your nodes with --on"
         elif effect.update != "completed":
-            yield f"{release}: the update ends as {effect.update}"
-        elif loss(effect) == FOR_GOOD:
-            yield f"{release}: it doesn't serve again"
+            yield f"{release}: the update ends in state {effect.update}"
+        elif compute_downtime(effect) == INDEFINITE:
+            yield f"{release}: the service does not recover"
 
 
-def _without_their_pins(
-    chosen: Mapping[Key, Proposal], proposed: Mapping[Key, Proposal]
+def _find_unpinned_proposals(
+    chosen_proposals: Mapping[Key, Proposal], all_proposals: Mapping[Key, Proposal]
 ) -> list[Key]:
-    """Return the proposals of services whose data needs a pin that wasn't chosen."""
-    unpinned = {key[1] for key, one in proposed.items() if one.pin and key not in chosen}
-    return [key for key in chosen if key[1] in unpinned]
+    """Return the keys of the proposed fixes that need a node pin that no chosen fix provides."""
+    unpinned = {
+        key[1]
+        for key, proposal in all_proposals.items()
+        if proposal.pin and key not in chosen_proposals
+    }
+    return [key for key in chosen_proposals if key[1] in unpinned]
 
 
-def _withdrawn(
-    chosen: Mapping[Key, Proposal], first: Examination, trial: Examination
+def _find_proposals_to_drop(
+    chosen: Mapping[Key, Proposal], original: StackResults, trial: StackResults
 ) -> Iterator[tuple[Key, str]]:
-    """Yield the proposals that have done harm, or else those that haven't helped, with advice."""
-    before, after = first.findings, trial.findings
-    lacking = [one for one in _side_effects(first, trial) if one.check in _LACK_OF_ROOM]
-    hungry = {key: one for key, one in chosen.items() if one.needs_room}
-    suspects = [key for key in hungry if any(one.service == key[1] for one in lacking)]
-    if lacking and hungry:
-        for key in suspects or hungry:
-            yield key, f"none: with {chosen[key].words}, {lacking[0].message}"
+    """Yield the key of each proposal to drop, with advice for the user.
+
+    Proposals that exhausted the cluster's capacity are dropped first. If there are none, the
+    ineffective proposals are dropped.
+    """
+    before, after = original.findings, trial.findings
+    capacity_findings = [
+        effect
+        for effect in _find_fix_side_effects(original, trial)
+        if effect.check in _CAPACITY_CHECKS
+    ]
+    adding_tasks = {key: proposal for key, proposal in chosen.items() if proposal.needs_capacity}
+    suspects = [
+        key
+        for key in adding_tasks
+        if any(finding.service == key[1] for finding in capacity_findings)
+    ]
+    if capacity_findings and adding_tasks:
+        for key in suspects or adding_tasks:
+            yield key, f"none: with {chosen[key].description}, {capacity_findings[0].message}"
         return
     baseline = trial.setup.baseline
     for key, proposal in chosen.items():
         if baseline is None or key[1] not in baseline.services:
-            yield key, f"none: with {proposal.words}, it never runs"
-        elif doubt := _find_new_doubt(before[key], first, trial):
-            yield key, f"{proposal.words} may help, but its trial has no result: {doubt}"
-        elif key in after and not _is_better(after[key], before[key]):
-            yield key, f"none: {proposal.words} was tried, and doesn't help"
+            yield key, f"none: with {proposal.description}, the service never starts"
+        elif incomplete_reason := _find_inconclusive_reason(before[key], original, trial):
+            yield (
+                key,
+                f"{proposal.description} may help, but its test was inconclusive: "
+                f"{incomplete_reason}",
+            )
+        elif key in after and not _is_improvement(after[key], before[key]):
+            yield key, f"none: {proposal.description} was tested and does not help"
 
 
-def _find_new_doubt(finding: Finding, first: Examination, trial: Examination) -> str | None:
-    """Return why a trial can't show that a finding is gone; None if it can."""
-    before, after = (exam.observations.get(finding.experiment) for exam in (first, trial))
-    return after.doubt if after and after.doubt and not (before and before.doubt) else None
+def _find_inconclusive_reason(
+    finding: Finding, original: StackResults, trial: StackResults
+) -> str | None:
+    """Return the reason why a finding's experiment could not be completed with the fixes applied.
+
+    Return None if the experiment was completed, or was already incomplete without the fixes.
+    """
+    before, after = (
+        stack_results.observations.get(finding.experiment) for stack_results in (original, trial)
+    )
+    return (
+        after.incomplete_reason
+        if after and after.incomplete_reason and not (before and before.incomplete_reason)
+        else None
+    )
 
 
-def _is_better(after: Finding, before: Finding) -> bool:
+def _is_improvement(after: Finding, before: Finding) -> bool:
     return before.is_worse_than(after) or after.seconds < before.seconds
 
 
-def _side_effects(first: Examination, trial: Examination) -> list[Finding]:
-    """Return the findings that a trial has added or made worse."""
-    before, examined = first.findings, {None, *first.setup.profiles}
+def _find_fix_side_effects(original: StackResults, trial: StackResults) -> list[Finding]:
+    """Return the findings that are new or more severe after the proposed fixes were applied."""
+    before, examined = original.findings, {None, *original.setup.profiles}
     return [
-        one
-        for key, one in trial.findings.items()
-        if one.service in examined and one.is_worse_than(before.get(key))
+        finding
+        for key, finding in trial.findings.items()
+        if finding.service in examined and finding.is_worse_than(before.get(key))
     ]
 
 
-def _fix(
-    key: Key, proposal: Proposal, first: Examination, trial: Examination, alone: Examination
+def _build_tested_fix(
+    key: Key,
+    proposal: Proposal,
+    original: StackResults,
+    trial: StackResults,
+    override_trial: StackResults,
 ) -> Fix:
-    """Return a proposal with its results: with all changes, and with the override `alone`."""
-    own = changes([(key[1] or "", proposal)], first.setup.subject.version)
-    effects = [one for one in _side_effects(first, trial) if one.service == key[1]]
-    costs = [one.message for one in effects if one.check not in _OF_PINS]
+    """Build the `Fix` for a tested proposal.
+
+    `trial` is the result with all changes applied; `override_trial` is the result with only the
+    override file, without the manual edits.
+    """
+    own_changes = combine_proposals([(key[1] or "", proposal)], original.setup.audit_input.version)
+    effects = [
+        effect for effect in _find_fix_side_effects(original, trial) if effect.service == key[1]
+    ]
+    costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]
     if proposal.pin is not None:
-        costs = [_PINNED] * any(one.check in _OF_PINS for one in effects)
-    left = trial.findings.get(key)
-    if left is None and key[0] == "broken-release" and key[1]:
-        seconds = loss(trial.observations[Release(key[1], "broken")].services[key[1]])
-        costs += [f"{key[1]} is down for {duration(seconds)} until the rollback"] * (seconds > 0)
-    meanwhile = alone.findings.get(key) if own.by_hand and own.override else None
+        costs = (
+            [_PINNING_TRADEOFF]
+            if any(effect.check in _CHECKS_AFFECTED_BY_PINS for effect in effects)
+            else []
+        )
+    remaining = trial.findings.get(key)
+    if remaining is None and key[0] == "broken-release" and key[1]:
+        seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])
+        if seconds > 0:
+            costs.append(f"{key[1]} is down for {format_seconds(seconds)} until the rollback")
+    remaining_with_override = (
+        override_trial.findings.get(key) if own_changes.by_hand and own_changes.override else None
+    )
     return Fix(
-        proposal.words, own, left, meanwhile, tuple(dict.fromkeys((*costs, *proposal.price)))
+        proposal.description,
+        own_changes,
+        remaining,
+        remaining_with_override,
+        tuple(dict.fromkeys((*costs, *proposal.tradeoff))),
     )
 
 
@@ -374,29 +512,48 @@ def audit(
     jobs: int | None = None,
     allow_outside_files: bool = False,
 ) -> Report:
-    """Find what will go wrong with a stack, and try fixes, on all cores. No file is written.
+    """Inject common faults into a stack, report its weaknesses, and test fixes for them.
+
+    The experiments cover node failures, rolling maintenance, container exits, and good and broken
+    releases. They run in parallel, and no file is written.
 
     Args:
-        source: A stack file, several that are merged, or a scenario.
-        on: A scenario whose cluster, images, applications and traffic to use.
-        env: The variables of the stack files.
-        against: An older stack file; findings that it has too aren't new.
-        jobs: The number of processes; default: one per core.
-        allow_outside_files: Follow links and references out of the project.
+        source: The path of a stack file, a list of stack files to merge, or the path of a scenario.
+        on: The path of a scenario that describes the cluster, images, applications and traffic. By
+            default, a cluster that fits the stack is assumed.
+        env: Values for the variables in the stack files.
+        against: The path of an older stack file. Findings that it also has are not marked as new.
+        jobs: The number of worker processes. The default is one per core.
+        allow_outside_files: True to follow symbolic links and file references that lead outside the
+            project directory.
+
+    Returns:
+        The report. Its `findings` are sorted by severity, worst first; each has `severity`
+        (`"data"`, `"outage"` or `"blip"`), `check`, `service`, `message` and `cause`. `assumptions`
+        lists what the audit assumed, and `unchecked` what it could not check. `to_json()` returns a
+        dictionary with the keys `findings`, `assumptions`, `unchecked`, `interrupted` and `runs`.
 
     Raises:
-        ScenarioError: a file is wrong or outside the project, or the swarm refuses the stack.
+        ScenarioError: A file is invalid or outside the project, or the swarm refuses the stack.
+
+    Example:
+        >>> import pathlib, simswarm
+        >>> stack = "{version: '3.9', services: {db: {image: 'postgres:16'}}}"
+        >>> _ = pathlib.Path("stack.yml").write_text(stack)
+        >>> report = simswarm.audit("stack.yml", jobs=1)
+        >>> report.findings[0].message
+        'db has no volume for its data, so each new task starts empty'
     """
     files = [Path(source)] if isinstance(source, str | Path) else list(map(Path, source))
     variables = {
         f'env["{name}"]': FlagValue(value, "env", name) for name, value in (env or {}).items()
     }
     where = None if on is None else Path(on)
-    read = partial(read_subject, allow_outside_files=allow_outside_files)
-    subject = read(files, where, variables)
+    read = partial(read_audit_input, allow_outside_files=allow_outside_files)
+    audit_input = read(files, where, variables)
     old = None if against is None else read([Path(against)], where, variables, files)
-    with process_pool(jobs, imports_main=False) as pool:
-        report = Auditor(pool).audit(subject, old)
+    with create_process_pool(jobs, imports_main=False) as pool:
+        report = Auditor(pool).audit(audit_input, old)
         if report.is_interrupted:
             raise KeyboardInterrupt
     return report

@@ -1,4 +1,4 @@
-"""Protect the data that an earlier override protects, when `--fix` replaces that file.
+"""Keeps `audit --fix` from dropping data-safety settings when it replaces an override file.
 
 The earlier override may be deployed. Deploying a successor without one of its pins would let the
 service start empty on another node, and a pin with a new label would leave it without a node.
@@ -12,10 +12,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from simswarm.analysis.audit.audit_input import AuditInput
 from simswarm.analysis.audit.fixes import Changes
-from simswarm.analysis.audit.profiles import profiles
-from simswarm.analysis.audit.saving import read_generated
-from simswarm.analysis.audit.subject import Subject
+from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.saving import read_generated_file
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
@@ -26,29 +26,33 @@ _PIN = re.compile(r"node\.labels\.([a-z0-9_-]+) == true")
 
 @dataclass(frozen=True)
 class EarlierOverride:
-    """The settings of an override file that keep data safe."""
+    """The data-safety settings in an override file that a previous `audit --fix` wrote.
+
+    These are node placement constraints and `order: stop-first`.
+    """
 
     path: Path
     labels: Mapping[str, str]
     """The node label to which each service is pinned."""
-    stopped_first: frozenset[str]
+    stop_first_services: frozenset[str]
     """The services with `order: stop-first`."""
 
-    def require_protection(self, subject: Subject, changes: Changes) -> None:
+    def require_data_protection_kept(self, audit_input: AuditInput, changes: Changes) -> None:
         """Check that the new override keeps each setting that the stack's data still needs.
 
         Raises:
             FailedPrecondition: A setting is missing.
         """
-        if dropped := list(self._find_dropped(subject, changes)):
+        if dropped := list(self._find_dropped_settings(audit_input, changes)):
             raise FailedPrecondition(
                 f"refusing to overwrite {self.path}: the new fixes lack {', '.join(dropped)}, so "
-                "deploying them could lose data. Move that into your stack file, or delete "
+                "deploying them could lose data. Move those settings into your stack "
+                "file, or delete "
                 f"{self.path} if the data no longer needs it"
             )
 
     def describe_new_labels(self, changes: Changes) -> Iterator[str]:
-        """Yield a warning for each service whose pin gets another label."""
+        """Yield a warning for each service that is now pinned to a different node label."""
         for pin in changes.pins:
             for name in pin.services:
                 if (earlier := self.labels.get(name, pin.label)) != pin.label:
@@ -58,27 +62,31 @@ class EarlierOverride:
                         f"before, the data is on the node with the label {earlier}"
                     )
 
-    def _find_dropped(self, subject: Subject, changes: Changes) -> Iterator[str]:
-        for name, profile in profiles(subject).items():
+    def _find_dropped_settings(self, audit_input: AuditInput, changes: Changes) -> Iterator[str]:
+        for name, profile in build_profiles(audit_input).items():
             spec, storage = profile.spec, profile.storage
             deploy = changes.override.get(name, {}).get("deploy", {})
             if name in self.labels and (storage.local or storage.read):
                 is_pinned = (
                     "constraints" in deploy.get("placement", {})
                     or any(self.labels[name] in text for text in spec.task.placement.constraints)
-                    or profile.names_its_node
+                    or profile.is_pinned_by_name
                 )
                 if not is_pinned:
                     yield f"the constraint 'node.labels.{self.labels[name]} == true' of {name}"
-            if name in self.stopped_first and storage.has_data_mount:
+            if name in self.stop_first_services and storage.has_data_mount:
                 starts_first = (spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST
                 if starts_first and "order" not in deploy.get("update_config", {}):
                     yield f"'order: stop-first' of {name}"
 
 
 def read_earlier_override(path: Path) -> EarlierOverride:
-    """Read a file that `require_replaceable` has accepted. A missing file has no settings."""
-    services = dict(_SERVICE.findall(read_generated(path) if os.path.isfile(path) else ""))
+    """Read the data-safety settings of an existing override file.
+
+    The file must have passed `require_replaceable`. If it does not exist, the result has no
+    settings.
+    """
+    services = dict(_SERVICE.findall(read_generated_file(path) if os.path.isfile(path) else ""))
     return EarlierOverride(
         path,
         {name: pin[1] for name, keys in services.items() if (pin := _PIN.search(keys))},

@@ -1,8 +1,8 @@
-"""Turns observations into findings: one for each check and service, from its worst experiment.
+"""Turns the results of audit experiments into findings.
+
+There is one finding per check and service, taken from the experiment with the worst impact.
 
 Invariant: a finding's scenario is the experiment that has shown it, with an expectation that fails.
-
-Not here: what an observation means (`checks.py`).
 """
 
 from __future__ import annotations
@@ -10,12 +10,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import get_args
 
-from simswarm.analysis.audit.checks import SEVERITIES, Checks, Observations, Severity, Weakness
+from simswarm.analysis.audit.checks import (
+    SEVERITIES,
+    Observations,
+    Severity,
+    Weakness,
+    WeaknessDetector,
+)
 from simswarm.analysis.audit.experiments import Experiment, Setup
 from simswarm.analysis.audit.observation import Observation
 from simswarm.analysis.audit.profiles import Profile
 from simswarm.files.problems import Place
-from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model.audit import Check
 from simswarm.swarm.base.time import Instant, format_duration
 
@@ -24,88 +30,96 @@ Key = tuple[Check, str | None]
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing that goes wrong."""
+    """A weakness of a stack, with its cause and a scenario that reproduces it."""
 
     severity: Severity
     check: Check
     service: str | None
-    """None if it concerns the whole swarm."""
+    """The affected service, or None if the finding concerns the whole swarm."""
     message: str
-    """The consequence."""
+    """The impact of the weakness, as shown to the user."""
     cause: str
     seconds: float
-    """The duration of the consequence; infinite if it doesn't end by itself."""
+    """The duration of the impact; infinite if the service does not recover automatically."""
     place: Place
-    guesses: tuple[str, ...]
+    assumptions: tuple[str, ...]
     experiment: Experiment
     scenario: str
-    """The text of a scenario that fails because of it."""
+    """The YAML source of a scenario that reproduces the finding and fails."""
     at: Instant
     """The time of the fault in that scenario."""
     order: tuple[float, ...]
-    """Sorts the worst finding first."""
+    """The sort key that puts the worst finding first."""
 
     @property
     def key(self) -> Key:
-        """Identifies it in another audit of the same stack."""
+        """The check and service, which identify the finding across audits of the same stack."""
         return self.check, self.service
 
     def is_worse_than(self, other: Finding | None) -> bool:
-        """Return True if its severity is higher, or there is no other."""
+        """Return True if this finding is more severe than `other`, or if `other` is None."""
         return other is None or SEVERITIES.index(self.severity) < SEVERITIES.index(other.severity)
 
 
-def findings(setup: Setup, observations: Observations) -> list[Finding]:
-    """Return the findings that some observations show, the worst first."""
+def build_findings(setup: Setup, observations: Observations) -> list[Finding]:
+    """Return the findings derived from the given experiment results, most severe first."""
     weaknesses = [
-        (_order(weakness, setup.profiles.get(name or "")), name, weakness, experiment)
+        (_compute_sort_key(weakness, setup.profiles.get(name or "")), name, weakness, experiment)
         for experiment in observations
-        for name, weakness in Checks(setup, observations, experiment).weaknesses()
+        for name, weakness in WeaknessDetector(setup, observations, experiment).find_weaknesses()
     ]
     worst: dict[Key, Finding] = {}
     for order, name, weakness, experiment in sorted(
-        weaknesses, key=lambda one: (one[0], one[1] or "")
+        weaknesses, key=lambda item: (item[0], item[1] or "")
     ):
         if (weakness.check, name) not in worst:
-            seen = observations[experiment]
+            observation = observations[experiment]
             worst[weakness.check, name] = Finding(
-                weakness.severity,
-                weakness.check,
-                name,
-                weakness.message,
-                weakness.cause,
-                weakness.seconds,
-                setup.subject.place(name, *weakness.keys),
-                weakness.guesses,
-                experiment,
-                _scenario(setup, experiment, seen, name, weakness),
-                seen.fault_at,
-                order,
+                severity=weakness.severity,
+                check=weakness.check,
+                service=name,
+                message=weakness.message,
+                cause=weakness.cause,
+                seconds=weakness.seconds,
+                place=setup.audit_input.locate_key(name, *weakness.keys),
+                assumptions=weakness.assumptions,
+                experiment=experiment,
+                scenario=_build_reproducing_scenario(
+                    setup, experiment, observation, name, weakness
+                ),
+                at=observation.fault_at,
+                order=order,
             )
     return list(worst.values())
 
 
-def _order(weakness: Weakness, profile: Profile | None) -> tuple[float, ...]:
-    """Go by severity; put databases first, then what customers reach; then go by the check."""
+def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[float, ...]:
+    """Return a sort key: severity, then databases, then client-facing services, then check."""
     severity, kind = SEVERITIES.index(weakness.severity), get_args(Check).index(weakness.check)
     if profile is None:
         return severity, False, False, False, kind
     is_minor = weakness.severity == "data" and not profile.storage.is_database
-    reach = not profile.serves_customers, profile.route is None
-    # of equal findings, that of a service without state is easier to mend
+    reach = not profile.serves_clients, profile.route is None
+    # Among equal findings, stateless services come first because they are easier to fix.
     return severity, is_minor, *reach, kind, profile.may_hold_state, -weakness.seconds
 
 
-def _scenario(
-    setup: Setup, experiment: Experiment, seen: Observation, service: str | None, weakness: Weakness
+def _build_reproducing_scenario(
+    setup: Setup,
+    experiment: Experiment,
+    observation: Observation,
+    service: str | None,
+    weakness: Weakness,
 ) -> str:
     expectation = weakness.expectation
     if expectation is None:
         assert service is not None
-        has_failed_requests = seen.services[service].failing > 0
-        expectation = setup.serves(experiment) if has_failed_requests else None
-        expectation = expectation or setup.is_up(experiment, service)
+        has_failed_requests = observation.services[service].failing > 0
+        expectation = setup.expect_no_failed_requests(experiment) if has_failed_requests else None
+        expectation = expectation or setup.expect_availability(experiment, service)
     heading = {"name": f"{weakness.check}-{service or 'swarm'}"[:80], "title": weakness.message}
-    end = {"until": format_duration(seen.end)} if seen.has_begun else {}
-    experiment_data = {"simswarm": 1, **heading, **setup.scenario(experiment), **heading}
-    return as_file({**experiment_data, "seed": seen.seed, **end, "expect": [expectation]})
+    end = {"until": format_duration(observation.end)} if observation.has_begun else {}
+    experiment_data = {"simswarm": 1, **heading, **setup.build_scenario(experiment), **heading}
+    return format_scenario_data(
+        {**experiment_data, "seed": observation.seed, **end, "expect": [expectation]}
+    )

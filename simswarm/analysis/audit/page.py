@@ -1,4 +1,6 @@
-"""Writes a report as one HTML file, in which each finding opens its run at the moment of the fault.
+"""Writes an audit report as a single HTML file.
+
+Each finding links to a view of its simulation run at the time of the fault.
 
 Invariant: text from a stack is never markup, and the page allows only its own scripts and styles.
 """
@@ -9,11 +11,11 @@ from concurrent.futures import Executor
 from html import escape
 from pathlib import Path
 
+from simswarm.analysis.audit.formatting import format_group, format_report
 from simswarm.analysis.audit.report import Entry, Report
-from simswarm.analysis.audit.showing import group_lines, text
-from simswarm.report.viewer import Page, swarm_page
-from simswarm.report.viewer.page import content_policy, html_head, html_text
-from simswarm.runner.executor import result_of
+from simswarm.report.viewer import Page, build_swarm_page
+from simswarm.report.viewer.page import build_content_security_policy, escape_html, render_html_head
+from simswarm.runner.executor import get_job_result
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import Instant
@@ -38,47 +40,56 @@ for (const finding of document.querySelectorAll("details.finding")) {
 """
 
 
-def audit_page(report: Report, folder: Path | None, pool: Executor) -> Page:
-    """Run the scenario of each finding again, and return the page; `folder` has the scenarios."""
+def render_audit_page(report: Report, folder: Path | None, pool: Executor) -> Page:
+    """Rerun the scenario of each finding, and return the report as an HTML page.
+
+    `folder` is the directory of the saved scenarios, or None if they were not saved.
+    """
     jobs = [
         pool.submit(
-            page_of_run,
-            one.finding.scenario,
-            one.finding.at,
-            None if folder is None else folder / one.file_name,
+            render_run_page,
+            entry.finding.scenario,
+            entry.finding.at,
+            None if folder is None else folder / entry.file_name,
         )
-        for one in report.entries
+        for entry in report.entries
     ]
     sections = [
-        _section(one, result_of(job)) for one, job in zip(report.entries, jobs, strict=True)
+        _render_finding_section(entry, get_job_result(job))
+        for entry, job in zip(report.entries, jobs, strict=True)
     ]
-    whole = "\n".join(text(report, folder))
-    head = html_head(f"Audit of {report.name}", content_policy(_SCRIPT, _STYLE), _STYLE)
+    full_report = "\n".join(format_report(report, folder))
+    head = render_html_head(
+        f"Audit of {report.name}", build_content_security_policy(_SCRIPT, _STYLE), _STYLE
+    )
     return Page(f"""{head}
 <body>
-<h1>Audit of {html_text(report.name)}: {html_text(report.counts())}</h1>
+<h1>Audit of {escape_html(report.name)}: {escape_html(report.counts())}</h1>
 {"".join(sections)}
-<h2>The whole report</h2>
-<pre>{html_text(whole)}</pre>
+<h2>Full report</h2>
+<pre>{escape_html(full_report)}</pre>
 <script>{_SCRIPT}</script>
 </body>
 </html>
 """)
 
 
-def page_of_run(scenario: str, at: Instant, path: Path | None) -> str:
-    """Run a finding's scenario in a worker, and return its page."""
+def render_run_page(scenario: str, at: Instant, path: Path | None) -> str:
+    """Run the scenario that reproduces a finding, and return the run as an HTML page.
+
+    This function runs in a worker process.
+    """
     run = play(load_locked(scenario), views=True)
     run.command = "simswarm audit STACK --out DIR" if path is None else f"simswarm run {path}"
-    return swarm_page(run.recording(), at=at).html
+    return build_swarm_page(run.recording(), at=at).html
 
 
-def _section(entry: Entry, run: str) -> str:
-    finding, lines = entry.finding, "\n".join(group_lines([entry]))
+def _render_finding_section(entry: Entry, run: str) -> str:
+    finding, lines = entry.finding, "\n".join(format_group([entry]))
     label = "accepted" if entry.accepted else finding.severity
     return (
-        f'<details class="finding"><summary><b>{label}</b> {html_text(finding.message)}</summary>'
-        f"<pre>{html_text(lines)}</pre><template>"
+        f'<details class="finding"><summary><b>{label}</b> {escape_html(finding.message)}</summary>'
+        f"<pre>{escape_html(lines)}</pre><template>"
         f'<iframe title="the run" sandbox="allow-scripts" srcdoc="{escape(run)}"></iframe>'
         "</template></details>\n"
     )

@@ -1,4 +1,4 @@
-"""The result of an audit: its findings with their fixes, its assumptions, and its JSON."""
+"""Defines the report of an audit (findings, fixes and assumptions) and its JSON representation."""
 
 from __future__ import annotations
 
@@ -7,17 +7,23 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from simswarm.analysis.audit.checks import FOR_GOOD, SEVERITIES, Observations, Severity, loss
+from simswarm.analysis.audit.checks import (
+    INDEFINITE,
+    SEVERITIES,
+    Observations,
+    Severity,
+    compute_downtime,
+)
 from simswarm.analysis.audit.experiments import Crash, Experiment, Patch, Release, Setup
 from simswarm.analysis.audit.findings import Finding
 from simswarm.analysis.audit.fixes import Changes
 from simswarm.analysis.audit.profiles import Profile
-from simswarm.analysis.audit.storage import as_written
+from simswarm.analysis.audit.storage import format_directory
 from simswarm.runner.results.result import Json
-from simswarm.scenario.guesses import guess_lines
+from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.swarm.base.words import plural
 
-COLUMNS = ("a node dies", "patch all nodes", "deploy", "broken release")
+COLUMNS = ("node failure", "maintenance", "deploy", "broken release")
 
 
 class Cell(NamedTuple):
@@ -29,42 +35,44 @@ class Cell(NamedTuple):
 
 @dataclass(frozen=True)
 class Fix:
-    """A proposal that was tried, together with the others."""
+    """A proposed change that was tested together with all other fixes."""
 
-    words: str
+    description: str
     changes: Changes
     left: Finding | None
-    """The finding that remains with it; None if it is gone."""
+    """The finding that remains after the fix, or None if the fix resolves it."""
     left_by_override: Finding | None
-    """The finding that remains until the user has written `changes.by_hand`."""
-    price: tuple[str, ...]
+    """The finding that remains if only the override file is applied, without the manual edits in
+    `changes.by_hand`.
+    """
+    tradeoff: tuple[str, ...]
 
     @property
     def holds(self) -> bool:
-        """True if the finding is gone with it."""
+        """True if the fix resolves the finding."""
         return self.left is None
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A finding, and what to do about it."""
+    """A finding in a report, with its fix or advice."""
 
     finding: Finding
     fix: Fix | None
     advice: str
-    """If there is no fix: the reason, or what only the user can do."""
+    """The reason why there is no automatic fix, or the manual steps that the user can take."""
     accepted: str
-    """The user's reason to accept it; empty if it isn't accepted."""
+    """The user's reason for accepting the finding, or an empty string if it is not accepted."""
     is_new: bool
-    """False if the older stack has it too."""
+    """False if the stack given with `--against` has the same finding, at least as severe."""
 
     @property
     def file_name(self) -> str:
-        """The name for its scenario."""
+        """The file name of the scenario that reproduces the finding."""
         return "-".join(filter(None, self.finding.key)) + ".yaml"
 
     def fails(self, limit: Severity) -> bool:
-        """Return True if it is new, not accepted, and at least as bad as a severity."""
+        """Return True if the finding is new, not accepted, and at least as severe as `limit`."""
         is_bad = SEVERITIES.index(self.finding.severity) <= SEVERITIES.index(limit)
         return is_bad and self.is_new and not self.accepted
 
@@ -76,14 +84,14 @@ class Report:
     name: str
     profiles: Mapping[str, Profile]
     entries: tuple[Entry, ...]
-    """The worst first."""
-    assumed: tuple[str, ...]
+    """The findings with their fixes, worst first."""
+    assumptions: tuple[str, ...]
     unchecked: tuple[str, ...]
     """The services and experiments without a result, each with the reason."""
     effects: Mapping[str, Mapping[str, Cell]]
-    """By service and by one of `COLUMNS`."""
+    """The worst effect on each service, by service name and then by entry of `COLUMNS`."""
     changes: Changes
-    """All fixes together."""
+    """The combined changes of all fixes."""
     version: str | None
     """The stack's `version`."""
     runs: int
@@ -98,30 +106,33 @@ class Report:
         return f"<Audit of {self.name}: {self.counts()}>"
 
     def counts(self) -> str:
-        """Count the findings: `1 data, 3 outages, 1 blip`."""
-        found = [entry.finding.severity for entry in self.entries if not entry.accepted]
-        plurals = {"data": "data"}
+        """Return the number of findings by severity, such as `1 data loss, 3 outages, 1 blip`."""
+        severities = [entry.finding.severity for entry in self.entries if not entry.accepted]
+        nouns = {"data": ("data loss", "data losses")}
         parts = [
-            plural(found.count(one), one, plurals.get(one, ""))
-            for one in SEVERITIES
-            if one in found
+            plural(severities.count(severity), *nouns.get(severity, (severity, "")))
+            for severity in SEVERITIES
+            if severity in severities
         ]
-        if accepted := len(self.entries) - len(found):
+        if accepted := len(self.entries) - len(severities):
             parts.append(f"{accepted} accepted")
         unchecked = [f"{len(self.unchecked)} not checked"] if self.unchecked else []
         return ", ".join((*(parts or ["no findings"]), *unchecked))
 
     def to_json(self, folder: Path | None = Path()) -> Json:
-        """Return the report as `docs/how-to/audit.md` describes it; `folder` has its scenarios."""
+        """Return the report as a dictionary in the format described in `docs/how-to/audit.md`.
+
+        `folder` is the directory of the saved scenarios, or None if they were not saved.
+        """
         return {
-            "findings": [self._entry_json(entry, folder) for entry in self.entries],
-            "assumed": list(self.assumed),
+            "findings": [self._entry_to_json(entry, folder) for entry in self.entries],
+            "assumptions": list(self.assumptions),
             "unchecked": list(self.unchecked),
             "interrupted": self.is_interrupted,
             "runs": self.runs,
         }
 
-    def _entry_json(self, entry: Entry, folder: Path | None) -> Json:
+    def _entry_to_json(self, entry: Entry, folder: Path | None) -> Json:
         finding = entry.finding
         return {
             "severity": finding.severity,
@@ -130,45 +141,49 @@ class Report:
             "file": finding.place.file,
             "line": finding.place.line,
             "message": f"{finding.message}: {finding.cause}",
-            "seconds": round(finding.seconds, 1) if 0 < finding.seconds < FOR_GOOD else None,
-            "guesses": list(finding.guesses),
+            "seconds": round(finding.seconds, 1) if 0 < finding.seconds < INDEFINITE else None,
+            "assumptions": list(finding.assumptions),
             "scenario": None if folder is None else str(folder / entry.file_name),
-            "fix": None if entry.fix is None else self._fix_json(entry.fix),
+            "fix": None if entry.fix is None else self._fix_to_json(entry.fix),
             "advice": entry.advice or None,
             "accepted": entry.accepted or None,
             "new": entry.is_new,
         }
 
-    def _fix_json(self, fix: Fix) -> Json:
+    def _fix_to_json(self, fix: Fix) -> Json:
         changes = fix.changes
         return {
-            "text": fix.words,
-            "override": _stack_file(changes.override, self.version),
-            "by_hand": _stack_file(changes.by_hand, changes.version) if changes.by_hand else None,
+            "text": fix.description,
+            "override": _build_stack_file(changes.override, self.version),
+            "by_hand": _build_stack_file(changes.by_hand, changes.version)
+            if changes.by_hand
+            else None,
             "labels": [pin.label for pin in changes.pins],
             "holds": fix.holds,
             "left": fix.left and fix.left.message,
-            "price": "; ".join(fix.price),
+            "tradeoff": "; ".join(fix.tradeoff),
         }
 
 
-def _stack_file(services: Mapping[str, Json], version: str | None) -> Json:
+def _build_stack_file(services: Mapping[str, Json], version: str | None) -> Json:
     return ({} if version is None else {"version": version}) | {"services": dict(services)}
 
 
-def effects(setup: Setup, observations: Observations) -> dict[str, dict[str, Cell]]:
+def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dict[str, Cell]]:
     """Return for each service the worst effect of each kind of experiment."""
-    found: dict[str, dict[str, Cell]] = {name: {} for name in setup.profiles}
-    for experiment, seen in observations.items():
-        column = _column(experiment)
-        for name, effect in seen.services.items() if column and not seen.doubt else ():
-            worst = found[name].get(column, Cell(0, False))
+    table: dict[str, dict[str, Cell]] = {name: {} for name in setup.profiles}
+    for experiment, observation in observations.items():
+        column = _get_report_column(experiment)
+        for name, effect in (
+            observation.services.items() if column and not observation.incomplete_reason else ()
+        ):
+            worst = table[name].get(column, Cell(0, False))
             has_lost_data = worst.has_lost_data or effect.has_lost_data
-            found[name][column] = Cell(max(worst.seconds, loss(effect)), has_lost_data)
-    return found
+            table[name][column] = Cell(max(worst.seconds, compute_downtime(effect)), has_lost_data)
+    return table
 
 
-def _column(experiment: Experiment) -> str:
+def _get_report_column(experiment: Experiment) -> str:
     match experiment:
         case Crash(domain=None):
             return COLUMNS[0]
@@ -181,41 +196,52 @@ def _column(experiment: Experiment) -> str:
     return ""
 
 
-def assumptions(setup: Setup, left_out: Mapping[str, str]) -> Iterator[str]:
-    """Yield what an audit takes for granted, with the keys that correct it."""
-    subject, profiles = setup.subject, setup.profiles.values()
-    cluster = subject.scenario.cluster
-    if not subject.is_cluster_known:
+def list_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
+    """Yield the audit's assumptions, each with the setting that overrides it."""
+    audit_input, profiles = setup.audit_input, setup.profiles.values()
+    cluster = audit_input.scenario.cluster
+    if not audit_input.is_cluster_known:
         size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
-        yield f"{size} with room for the stack; --on or --from-swarm checks your own"
-    yield from guess_lines(map(str, subject.guesses))
-    if not all(one.is_start_time_known for one in profiles):
+        yield (
+            f"{size} with enough capacity for the stack; "
+            "to audit your own cluster, pass --on or --from-swarm"
+        )
+    yield from merge_assumption_lines(map(str, audit_input.assumptions))
+    if not all(profile.is_start_time_known for profile in profiles):
         yield "a server listens 2 s after its start (images.IMAGE.listen)"
-    if unreached := [one.name for one in profiles if one.route is None]:
+    if unreached := [profile.name for profile in profiles if profile.route is None]:
         names = ", ".join(unreached)
         yield f"ranked last, since no call to them was found: {names} (applications.SERVICE.calls)"
-    if proxied := [one.name for one in profiles if one.has_unknown_proxy]:
+    if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
         yield (
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
             "as Traefik does by default, loses more requests: audit its stack file too"
         )
-    if left_out:
-        listed = ", ".join(f"{name} ({why})" for name, why in left_out.items())
-        yield f"not meant to run all the time, and left out: {listed}"
-    for members in dict.fromkeys(one.quorum for one in profiles if one.quorum):
-        if not any(name in subject.scenario.applications for name in members):
+    if excluded:
+        listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
+        yield f"excluded as not long-running: {listed}"
+    for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
+        if not any(name in audit_input.scenario.applications for name in members):
             yield f"{', '.join(members)}: a majority must run (applications.SERVICE.state)"
     if folders := dict.fromkeys(
-        as_written(path) for one in profiles for path in one.storage.doubtful
+        format_directory(path)
+        for profile in profiles
+        for path in profile.storage.uncertain_directories
     ):
-        yield f"shared, or without data: {', '.join(folders)} (applications.SERVICE.state)"
+        yield (
+            f"directories that are shared or hold no data: {', '.join(folders)} "
+            "(applications.SERVICE.state)"
+        )
     if bare := [profile.name for profile in profiles if _may_lose_state(profile)]:
-        yield f"may start empty, having no volume: {', '.join(bare)} (applications.SERVICE.state)"
+        yield (
+            f"services without a volume, which may start empty: {', '.join(bare)} "
+            "(applications.SERVICE.state)"
+        )
 
 
 def _may_lose_state(profile: Profile) -> bool:
-    """Return True if a deploy erases whatever state a server has, and no finding says so."""
+    """Return True if a deploy would erase any state of a server without a finding reporting it."""
     storage = profile.storage
-    if storage.has_data_mount or storage.is_database or storage.lacks_volume:
+    if storage.has_data_mount or storage.is_database or storage.is_volume_missing:
         return False
     return profile.may_hold_state and (storage.is_store or profile.route is not None)

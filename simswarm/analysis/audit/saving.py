@@ -1,4 +1,4 @@
-"""Saves the files of an audit, and recognizes them later.
+"""Saves the files that an audit generates, with a checksum to detect later edits by the user.
 
 Every file ends with a checksum of its name and content. An audit replaces or deletes a file only
 if that checksum is still correct, so it never discards what a user has written, edited or copied.
@@ -13,20 +13,20 @@ from itertools import count
 from pathlib import Path
 
 from simswarm.files.userfiles import (
-    is_input,
+    is_protected_input_file,
     make_subfolder,
     protecting_inputs,
     real_path,
     remove_file,
     write_file,
 )
-from simswarm.scenario.text.files import Unreadable, file_text
+from simswarm.scenario.text.files import UnreadableFileError, read_text_file
 from simswarm.swarm.base.errors import FailedPrecondition
 
 _CHECKSUM = "# simswarm audit won't replace this file once you edit it. Checksum: "
 
 
-def save_generated(path: Path, text: str) -> None:
+def save_generated_file(path: Path, text: str) -> None:
     """Write a YAML file with its checksum.
 
     Raises:
@@ -38,12 +38,12 @@ def save_generated(path: Path, text: str) -> None:
 
 
 def require_replaceable(path: Path) -> None:
-    """Check that writing to a path discards nobody's work.
+    """Check that writing to a path would not overwrite a user's work.
 
     Raises:
-        FailedPrecondition: there is a file that an audit didn't write, or that was edited since.
+        FailedPrecondition: The file was not written by an audit, or has been edited since.
     """
-    if _belongs_to_user(path):
+    if _is_user_edited_file(path):
         raise FailedPrecondition(
             f"refusing to overwrite {path}: it was edited, or wasn't written by simswarm audit; "
             "choose another file, or delete this file first"
@@ -51,7 +51,7 @@ def require_replaceable(path: Path) -> None:
 
 
 def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:
-    """Write the scenarios of the findings, and delete those of findings that are gone.
+    """Write the scenario that reproduces each finding, and delete stale scenario files.
 
     Args:
         scenarios: The texts by file name.
@@ -65,38 +65,40 @@ def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:
         OSError: a file can't be written.
     """
     first_name, numbers = folder.name, count(2)
-    while any(_belongs_to_user(folder / name) for name in scenarios):
+    while any(_is_user_edited_file(folder / name) for name in scenarios):
         folder = folder.with_name(f"{first_name}-{next(numbers)}")
     if scenarios or os.path.isdir(folder):
         make_subfolder(folder.parent, folder.name)
         for path in folder.glob("*.yaml"):
             is_stale = path.name not in scenarios and path.is_file() and not path.is_symlink()
-            if is_stale and not _belongs_to_user(path):
+            if is_stale and not _is_user_edited_file(path):
                 remove_file(path)
     for name, text in scenarios.items():
-        save_generated(folder / name, text)
+        save_generated_file(folder / name, text)
     return folder
 
 
-def read_generated(path: Path) -> str:
-    """Read a file that an audit may replace, without making the file an input.
+def read_generated_file(path: Path) -> str:
+    """Read a generated file without marking it as an input, so that it can still be overwritten.
 
     Raises:
-        Unreadable: The file isn't readable text.
+        UnreadableFileError: The file isn't readable text.
     """
     with protecting_inputs():
-        return file_text(path).replace("\r\n", "\n")  # Git may convert line endings.
+        return read_text_file(path).replace("\r\n", "\n")  # Git may convert line endings.
 
 
-def _belongs_to_user(path: Path) -> bool:
+def _is_user_edited_file(path: Path) -> bool:
     file = real_path(path)
     if not os.path.isfile(file):
         return False
     try:
-        text = read_generated(file)
-    except Unreadable:
+        text = read_generated_file(file)
+    except UnreadableFileError:
         return True
-    return is_input(file) or text != _add_checksum(path.name, text.rpartition(_CHECKSUM)[0])
+    return is_protected_input_file(file) or text != _add_checksum(
+        path.name, text.rpartition(_CHECKSUM)[0]
+    )
 
 
 def _add_checksum(name: str, text: str) -> str:

@@ -1,4 +1,4 @@
-"""Finds out from a service's image and mounts where it keeps its data.
+"""Infers from a service's image and mounts where the service stores its data.
 
 Source: the documentation of the official images of PostgreSQL, MySQL, MariaDB and MongoDB.
 """
@@ -16,7 +16,7 @@ from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ContainerSpec, Mount
-from simswarm.swarm.model.volumes import node_data
+from simswarm.swarm.model.volumes import find_node_local_data
 
 _DATABASE = re.compile(
     "postgres(ql)?|postgis|timescaledb.*|pgvector|mysql(-server)?|mariadb|percona.*|mongo(db)?"
@@ -27,11 +27,13 @@ _STORE = re.compile(
     "redis(-stack.*)?|valkey|keydb|memcached|rabbitmq|nats|.*kafka|.*mosquitto|consul|vault"
     "|registry|prometheus|jenkins|grafana|portainer.*"
 )
-"""Programs that hold state, though losing it may be acceptable."""
+"""Programs that hold state whose loss may be acceptable."""
 _KEEPS_FILES = re.compile("gitea|forgejo|gogs|gitlab-[ce]e|nextcloud|wordpress|ghost|jellyfin")
 """Applications that keep their users' files in the container unless they get a volume."""
 _STATELESS = ("nginx", "nginxinc/nginx-unprivileged", "httpd", "haproxy", "traefik/whoami")
-"""Whole repository names, because a user's own `shop/nginx` may contain anything."""
+"""Images known to be stateless. The full repository name must match, because a custom image such as
+`shop/nginx` may contain anything.
+"""
 _OFFICIAL = {
     "postgres": "/var/lib/postgresql",
     "mysql": "/var/lib/mysql",
@@ -47,90 +49,98 @@ _WITHOUT_DATA = re.compile(
 )
 """Paths in a container that are known to hold only configuration, scripts, logs or caches."""
 _SETUP = re.compile(r"^/(etc|var/log|docker-entrypoint)|/(conf|config|logs?)(/|$)|\.[a-z]{2,4}$")
-"""Paths in a container at which a database doesn't keep its data."""
+"""Container paths that are known not to be the data directory of a database."""
 _SHARED_FOLDER = re.compile(r"(^|[/_-])(nfs|efs|cifs|gluster(fs)?|ceph(fs)?)($|[/_0-9-])")
 
 
 class Data(NamedTuple):
-    """A volume or folder on one node."""
+    """A volume or host directory that is local to one node."""
 
-    kind: Literal["volume", "folder", "unnamed volume"]
+    kind: Literal["volume", "directory", "unnamed volume"]
     name: str
-    """The volume's name, the folder's path, or the path of an unnamed volume in its container."""
+    """The volume's name, the directory's path, or the mount point of an unnamed volume."""
 
     def __str__(self) -> str:
         if self.kind == "unnamed volume":
             return f"unnamed volume at {self.name}"
-        return f"{self.kind} {as_written(self.name)}"
+        return f"{self.kind} {format_directory(self.name)}"
 
 
 class Storage(NamedTuple):
-    """The data of a service."""
+    """A summary of where a service stores its data."""
 
     is_database: bool
     is_store: bool
     """True for a database, or another program that is known to hold state."""
     is_writable: bool
-    """True if it writes to any volume or folder."""
-    lacks_volume: bool
-    """True for a database whose data is in its container."""
+    """True if the service mounts a writable volume or host directory."""
+    is_volume_missing: bool
+    """True if the service stores its data in the container's filesystem instead of a volume."""
     local: tuple[Data, ...]
-    """Its data that stays on a node."""
+    """The data locations that stay behind when a task moves to another node."""
     read: tuple[Data, ...]
-    """The volumes and folders of its node that it only reads."""
-    doubtful: tuple[str, ...]
-    """The folders that it writes to, and that are taken to hold no data, or to be shared."""
+    """The node-local volumes and directories that the service mounts read-only."""
+    uncertain_directories: tuple[str, ...]
+    """The writable host directories that are assumed to hold no data, or to be shared."""
     seems_shared: bool = False
-    """True if only the name of a data directory says that all nodes see it."""
+    """True if a data directory is assumed to be shared storage only because of its name."""
     has_data_mount: bool = False
-    """True if it writes to a volume or directory that may hold data, shared or not."""
+    """True if the service has a writable volume or host directory that may hold data, whether
+    node-local or shared.
+    """
 
     @property
     def unnamed(self) -> list[Data]:
-        """Its unnamed volumes, which no new task gets."""
-        return [one for one in self.local if one.kind == "unnamed volume"]
+        """The unnamed (anonymous) volumes, which a replacement task does not inherit."""
+        return [data for data in self.local if data.kind == "unnamed volume"]
 
 
-def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> Storage:
+def infer_storage(service: KnownService, state: object, shared: Sequence[str]) -> Storage:
     """Return where a service keeps its data.
 
     Args:
         service: The service.
-        state: Its `state`, if the user has written one.
-        shared: The volumes and folders that all nodes see.
+        state: The service's `state` under `applications`, if the user has declared it.
+        shared: The volumes and directories that are shared between all nodes.
     """
     container = service.spec.task.container
-    writable = [one for one in container.mounts if not one.read_only]
-    stored = [one for one in writable if one.kind in ("volume", "cluster") or _folders([one])]
+    writable = [mount for mount in container.mounts if not mount.read_only]
+    stored = [
+        mount
+        for mount in writable
+        if mount.kind in ("volume", "cluster") or _get_host_directories([mount])
+    ]
     is_database = _is_database(service)
     keeps_files = _KEEPS_FILES.fullmatch(image_name(service)) is not None
     is_store = is_database or keeps_files or _STORE.fullmatch(image_name(service)) is not None
-    read = _on_node(
-        [replace(one, read_only=False) for one in container.mounts if one.read_only], shared
+    read = _find_local_data(
+        [replace(mount, read_only=False) for mount in container.mounts if mount.read_only], shared
     )
     if state == "none":
         return Storage(is_database, is_store, bool(stored), False, (), read, ())
     for_data = [mount for mount in stored if _is_named_volume(mount) or _may_hold_data(mount)]
     if state == "volume":
         for_data = for_data or stored
-    lacks_volume = is_database and _lacks_volume(service, stored)
-    lacks_volume |= keeps_files and not for_data
-    lacks_volume |= state == "volume" and not stored
-    local = _on_node(for_data, shared)
-    doubtful = tuple(
+    is_volume_missing = is_database and _is_volume_missing(service, stored)
+    is_volume_missing |= keeps_files and not for_data
+    is_volume_missing |= state == "volume" and not stored
+    local = _find_local_data(for_data, shared)
+    uncertain_directories = tuple(
         folder
-        for folder in _folders(stored)
-        if Data("folder", folder) not in local and not _is_within(folder, shared)
+        for folder in _get_host_directories(stored)
+        if Data("directory", folder) not in local and not _is_inside_any_directory(folder, shared)
     )
     return Storage(
         is_database=is_database,
         is_store=is_store,
         is_writable=bool(stored),
-        lacks_volume=lacks_volume,
+        is_volume_missing=is_volume_missing,
         local=local,
         read=read,
-        doubtful=doubtful,
-        seems_shared=any(folder in doubtful for folder in _folders(for_data)),
+        uncertain_directories=uncertain_directories,
+        seems_shared=any(
+            folder in uncertain_directories for folder in _get_host_directories(for_data)
+        ),
         has_data_mount=bool(for_data),
     )
 
@@ -141,7 +151,7 @@ def has_stateless_image(service: KnownService) -> bool:
 
 
 def _is_database(service: KnownService) -> bool:
-    """True for a known image, or for one of the user's own that is named and set up like one."""
+    """Return True for a known database image, or a service named and configured like a database."""
     variables = " ".join(service.spec.task.container.env)
     is_named = re.search("(^|[_-])(db|database)$", service.name) is not None
     is_set_up = re.search(r"\b(POSTGRES|MYSQL|MARIADB|MONGO_INITDB)_", variables) is not None
@@ -153,11 +163,11 @@ def _is_named_volume(mount: Mount) -> bool:
 
 
 def _may_hold_data(mount: Mount) -> bool:
-    """Return True unless the path of a writable mount shows that it holds no data."""
+    """Return True if a writable mount may hold data, judging by its path."""
     return bool(DATA_FOLDER.search(mount.target)) or not _WITHOUT_DATA.search(mount.target)
 
 
-def _lacks_volume(service: KnownService, stored: Sequence[Mount]) -> bool:
+def _is_volume_missing(service: KnownService, stored: Sequence[Mount]) -> bool:
     mounts = [
         mount for mount in stored if _is_named_volume(mount) or not _SETUP.search(mount.target)
     ]
@@ -170,18 +180,20 @@ def _lacks_volume(service: KnownService, stored: Sequence[Mount]) -> bool:
         return False  # It may be a client, such as `pg_dump`.
     if re.search("--(datadir|dbpath)|data_directory|-D ", line):
         return not mounts
-    folder, is_own_volume = _data_folder(image_name(service), container)
-    targets = [PurePosixPath(one.target) for one in mounts]
+    folder, is_own_volume = _get_data_directory(image_name(service), container)
+    targets = [PurePosixPath(mount.target) for mount in mounts]
     return not any(
         target.is_relative_to(folder) or (folder.is_relative_to(target) and not is_own_volume)
         for target in targets
     )
 
 
-def _data_folder(program: str, container: ContainerSpec) -> tuple[PurePosixPath, bool]:
-    """Return the folder of an official image's data, and True if the image is known to put an
-    unnamed volume there, which a mount further up doesn't replace."""
-    variables = dict(one.partition("=")[::2] for one in container.env)
+def _get_data_directory(program: str, container: ContainerSpec) -> tuple[PurePosixPath, bool]:
+    """Return the data directory of an official image, and whether the image declares it a volume.
+
+    Mounting a parent directory does not replace such an unnamed volume.
+    """
+    variables = dict(variable.partition("=")[::2] for variable in container.env)
     if program == "postgres" and variables.get("PGDATA", "").startswith("/"):
         return PurePosixPath(variables["PGDATA"]), False
     version = re.match(r"[^:@]*:([0-9]+)", container.image)
@@ -190,24 +202,28 @@ def _data_folder(program: str, container: ContainerSpec) -> tuple[PurePosixPath,
     return PurePosixPath(_OFFICIAL[program]), False
 
 
-def _on_node(mounts: Sequence[Mount], shared: Sequence[str]) -> tuple[Data, ...]:
-    data = node_data(mounts)
-    folders = (one for one in data.folders if not _SHARED_FOLDER.search(one))
+def _find_local_data(mounts: Sequence[Mount], shared: Sequence[str]) -> tuple[Data, ...]:
+    data = find_node_local_data(mounts)
+    folders = (folder for folder in data.folders if not _SHARED_FOLDER.search(folder))
     return (
         *(Data("volume", name) for name in data.volumes if name not in shared),
-        *(Data("folder", one) for one in folders if not _is_within(one, shared)),
+        *(
+            Data("directory", folder)
+            for folder in folders
+            if not _is_inside_any_directory(folder, shared)
+        ),
         *(Data("unnamed volume", target) for target in data.unnamed),
     )
 
 
-def _folders(mounts: Sequence[Mount]) -> tuple[str, ...]:
-    return node_data(mounts).folders
+def _get_host_directories(mounts: Sequence[Mount]) -> tuple[str, ...]:
+    return find_node_local_data(mounts).folders
 
 
-def as_written(folder: str) -> str:
-    """Return a folder as the stack file has it: a relative one begins at `/stack`."""
+def format_directory(folder: str) -> str:
+    """Return a directory as the stack file spells it, replacing the prefix `/stack/` with `./`."""
     return re.sub("^/stack/", "./", folder)
 
 
-def _is_within(folder: str, others: Sequence[str]) -> bool:
+def _is_inside_any_directory(folder: str, others: Sequence[str]) -> bool:
     return any(map(PurePosixPath(folder).is_relative_to, others))

@@ -1,4 +1,4 @@
-"""`simswarm plan`: deploys one stack over another, and tells what restarts.
+"""`simswarm plan`: simulates the deployment of a changed stack, and reports which tasks restart.
 
-`stack_plan` makes the runs; `names` tells a stack's own objects from external ones.
+`stack_plan` runs the simulations; `names` distinguishes a stack's own objects from external ones.
 """

@@ -1,10 +1,9 @@
-"""Predicts the effect of a changed stack file: which tasks restart, in what order, for how long,
-and how few are available (healthy and listening) in the meantime.
+"""Predicts the effect of deploying a changed stack file: restarts, their order, and availability.
 
-Both stacks are simulated: the old one is deployed and converges, then the new one is deployed over
-it as `docker stack deploy` does. Nodes get the labels that constraints ask for, unless a scenario
-says what the cluster is like. Whatever either stack needs from outside its file (external networks,
-secrets and configs) is taken to be there.
+The old stack is deployed and converges, then the new stack is deployed over it as `docker stack
+deploy` does. A container is available if it is healthy and listening. Nodes get the labels that
+constraints require, unless a scenario describes the cluster. The external networks, secrets and
+configs of both stacks are assumed to exist.
 """
 
 from __future__ import annotations
@@ -15,38 +14,50 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from simswarm.analysis.plan.names import with_stack_name
-from simswarm.analysis.surroundings import adapt_constraint, complete_cluster, dump_stated
+from simswarm.analysis.plan.names import prefix_object_names
+from simswarm.analysis.surroundings import (
+    adapt_constraint,
+    complete_cluster,
+    dump_explicit_settings,
+)
 from simswarm.analysis.work_limit import check_work_limit
-from simswarm.docker.compose.stack_services import service_specs
+from simswarm.docker.compose.stack_services import build_service_specs
 from simswarm.files.userfiles import open_file
-from simswarm.report.left_data import left_data
+from simswarm.report.left_data import find_left_behind_data
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.guesses import Guess
-from simswarm.scenario.loading.assume import assume
-from simswarm.scenario.loading.externals import existing_things, needed
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.loading.assume import apply_assumed_settings
+from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.load import load_for_plan
-from simswarm.scenario.loading.missing import external_settings
+from simswarm.scenario.loading.missing import list_external_resource_settings
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.cluster import client_choice
+from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.services import deployed_later
+from simswarm.scenario.services import list_services_deployed_by_events
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import node_matches, parse
-from simswarm.swarm.model.specs import GlobalJob, Replicated, ReplicatedJob, ServiceSpec, task_count
-from simswarm.swarm.model.volumes import node_data
+from simswarm.swarm.model.specs import (
+    GlobalJob,
+    Replicated,
+    ReplicatedJob,
+    ServiceSpec,
+    get_desired_task_count,
+)
+from simswarm.swarm.model.volumes import find_node_local_data
 
-SETTLING: Duration = 30 * MINUTE
+CONVERGENCE_TIMEOUT: Duration = 30 * MINUTE
 """Time limit for the convergence of each stack."""
 MAX_REPLICAS = 2_000
-"""Of one service. Its tasks are created in one step, which no other limit can interrupt."""
+"""The maximum replica count of a service. All its tasks are created in a single simulation step,
+which the work limit cannot interrupt.
+"""
 CHANGE = "change"
 _EMPTY = "simswarm: 1\nname: plan\n"
 NO_VARIABLES: Mapping[str, str] = {}
@@ -60,44 +71,46 @@ class ServicePlan:
 
     name: str
     what: str
-    """create, update, remove, unchanged, or left: the new stack lacks it."""
+    """The action: `create`, `update`, `remove`, `unchanged`, or `left` if the service is missing
+    from the new stack but is not pruned.
+    """
     restarts: list[tuple[float, str]] = field(default_factory=list)
     """(seconds after the change, slot or node) of every new task that runs, in order."""
     replaced: int = 0
-    """Tasks that are stopped."""
+    """The number of tasks that were stopped."""
     took: float = 0.0
-    """Seconds until nothing more happened to it."""
+    """The seconds from the deploy to the last change of the service or its tasks."""
     before: int = 0
-    """Containers that were available when the change began."""
+    """The number of available containers when the deploy began."""
     after: int = 0
-    """Containers that are available at the end."""
+    """The number of available containers at the end."""
     lowest: int = 0
-    """The fewest that were available from then on."""
+    """The minimum number of available containers during the deploy."""
     lowest_for: float = 0.0
-    """Seconds for which so few were available."""
+    """The total seconds for which availability was at its minimum."""
     update: str = ""
-    """The result of its update, if there was one."""
+    """The last status message of the service's update; empty if there was no update."""
     is_job: bool = False
 
 
 @dataclass(frozen=True)
 class StackPlan:
-    """The whole change."""
+    """The predicted effect of a deploy on all services of a stack."""
 
     services: tuple[ServicePlan, ...]
     took: float
     failed: str
     """Docker's message if the new stack can't be deployed; else empty."""
     unsettled: str
-    """The reason why the new stack doesn't settle; empty if it does."""
+    """The reason why the new stack does not converge, or an empty string if it does."""
     seed: int
     cluster: str
     assumed: tuple[str, ...] = ()
-    """External things that only the new stack needs, such as `secret tls`."""
+    """The external objects that only the new stack needs, such as `secret tls`."""
     data_left_behind: tuple[str, ...] = ()
-    """The tasks that start, or may start, without data of their predecessors, a sentence each."""
+    """A warning for each task that starts, or may start, without its predecessor's data."""
     assumed_labels: tuple[str, ...] = ()
-    """Labels and the like that nodes got because constraints ask for them: `db=true on w1`."""
+    """The node labels and attributes assumed to satisfy constraints, such as `db=true on w1`."""
     assumed_settings: tuple[str, ...] = ()
     """The other assumptions, such as the number and size of nodes: `cluster.workers=7 (…)`."""
 
@@ -115,45 +128,48 @@ def plan_change(
     client: str | None = None,
     progress: Progress | None = None,
 ) -> StackPlan:
-    """Play a change of a stack.
+    """Simulate the deployment of a new stack over an old one, and return the predicted effect.
 
     Args:
         old: The stack file that is deployed, or several that are merged.
-        new: The one that will be.
+        new: The stack file to deploy, or several that are merged.
         name: The stack's name, the prefix of its volumes, networks, secrets and configs.
-        prune: Remove services that the new one lacks.
-        on: Whose cluster and images to use.
-        seed: Where chance comes from.
+        prune: True to remove services that are missing from the new stack.
+        on: A scenario whose cluster and images to use.
+        seed: The random seed of the simulation.
         env: The variables of both files, beside those of `on`.
         old_env: Variables that had other values when the old file was deployed.
         client: The version of docker's client, if not that of `on`.
+        progress: A callback that receives the current simulated time and the end time.
 
     Raises:
-        ScenarioError: a file is wrong, the old stack itself is refused or doesn't settle, or the
+        ScenarioError: A file is invalid, the old stack is refused or doesn't converge, or the
             simulation reaches its limit.
     """
     old, new = ([files] if isinstance(files, Path) else files for files in (old, new))
-    _check_files(*old, *new)
-    given = _settings(on, env, client)
-    before = given | {"env": given["env"] | old_env}
-    stacks = _deployed(old, on, before), _deployed(new, on, given)
-    deployed, wanted = with_stack_name(stacks, name)
+    _require_readable_files(*old, *new)
+    settings = _build_stack_settings(on, env, client)
+    before = settings | {"env": settings["env"] | old_env}
+    stacks = _load_stack(old, on, before), _load_stack(new, on, settings)
+    deployed, wanted = prefix_object_names(stacks, name)
     kept = [service.name for service in wanted.services]
     left = [service.name for service in deployed.services if service.name not in kept]
     change: list[Json] = [{"id": CHANGE, "at": "0s", "deploy": {"stack": wanted}}]
     if left and prune:
         change.append({"after": CHANGE, "remove": left})
-    stated = _scenario(deployed, on, before | {"events": change})
-    both = _complete(stated, on)
+    stated = _build_scenario(deployed, on, before | {"events": change})
+    both = _add_stack_prerequisites(stated, on)
     first = both.model_copy(update={"events": ()})
-    start = _settled_at(first, seed, progress, old[0])
+    start = _measure_convergence_time(first, seed, progress, old[0])
     deploy = both.events[0].model_copy(update={"at": start // SECOND * SECOND})
     both = both.model_copy(update={"events": (deploy, *both.events[1:])})
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
-    unsettled = _converge(runner, progress)
-    services = _read(runner, start, [*first.services, *deployed_later(both)])
+    unsettled = _run_until_converged(runner, progress)
+    services = _build_service_plans(
+        runner, start, [*first.services, *list_services_deployed_by_events(both)]
+    )
     shape = f"{plural(both.cluster.managers, 'manager')}, {plural(both.cluster.workers, 'worker')}"
     for service in services:
         if service.name in left and not prune:
@@ -161,21 +177,24 @@ def plan_change(
     took = max((service.took for service in services), default=0.0)
     failed = "; ".join(runner.simulation.view.action_results.not_deployed.values())
     return StackPlan(
-        tuple(services),
-        took,
-        failed,
-        unsettled,
-        seed,
-        shape,
-        _list_new_externals(stated, deployed, wanted),
-        tuple(dict.fromkeys(_data_warnings(runner, start, services))),
-        () if _is_cluster_known(on) else _labels(both),
-        _list_assumptions(both, on),
+        services=tuple(services),
+        took=took,
+        failed=failed,
+        unsettled=unsettled,
+        seed=seed,
+        cluster=shape,
+        assumed=_list_new_external_objects(stated, deployed, wanted),
+        data_left_behind=tuple(dict.fromkeys(_build_data_warnings(runner, start, services))),
+        assumed_labels=() if _is_cluster_known(on) else _describe_node_labels(both),
+        assumed_settings=_list_assumptions(both, on),
     )
 
 
-def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
-    """Run until the swarm has converged. If it doesn't, say what it lacks, with errors of tasks."""
+def _run_until_converged(runner: ScenarioRunner, progress: Progress | None) -> str:
+    """Run until the swarm has converged.
+
+    Return an empty string on success; otherwise the unmet conditions and the tasks' errors.
+    """
     start = runner.end
 
     def on_progress(now: Instant, end: Instant) -> None:
@@ -183,11 +202,13 @@ def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
         if progress is not None:
             progress(now, end)
 
-    lacks = runner.run_until_converged(start + SETTLING, on_progress)
-    if not lacks:
+    problems = runner.run_until_converged(start + CONVERGENCE_TIMEOUT, on_progress)
+    if not problems:
         view = runner.simulation.view
         containers = view.truth.containers.values()
-        while runner.end < start + SETTLING and not all(_is_open(view, one) for one in containers):
+        while runner.end < start + CONVERGENCE_TIMEOUT and not all(
+            _is_serving(view, container) for container in containers
+        ):
             runner.advance(runner.end + SECOND)
         return ""
     errors = {
@@ -195,45 +216,47 @@ def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
         for record in runner.world.trace
         if record.t >= start and record.kind.startswith("task.") and record.get("error", None)
     }
-    return "; ".join([lacks, *(f"{service}: {error}" for service, error in errors.items())])
+    return "; ".join([problems, *(f"{service}: {error}" for service, error in errors.items())])
 
 
-def _is_open(view: ClusterView, container: ground_truth.Container) -> bool:
-    """True if a container listens, or its image never does."""
+def _is_serving(view: ClusterView, container: ground_truth.Container) -> bool:
+    """Return True if a container is listening, or if its image is not a server."""
     return container.listening or not view.is_server(container.image)
 
 
-def _settled_at(scenario: Scenario, seed: int, progress: Progress | None, file: Path) -> Instant:
+def _measure_convergence_time(
+    scenario: Scenario, seed: int, progress: Progress | None, file: Path
+) -> Instant:
     """Return the time at which the old stack has converged."""
     runner = ScenarioRunner(scenario, seed=seed)
     runner.form()
-    if lacks := _converge(runner, progress):
+    if problems := _run_until_converged(runner, progress):
         raise ScenarioError(
-            f"{file}: the old stack itself doesn't settle: {lacks}"
-            " (--on SCENARIO says what the cluster is like)"
+            f"{file}: the old stack doesn't converge: {problems}"
+            " (describe your cluster with --on SCENARIO)"
         )
     return runner.end
 
 
-def _data_warnings(
+def _build_data_warnings(
     runner: ScenarioRunner, start: Instant, plans: Sequence[ServicePlan]
 ) -> Iterator[str]:
-    """Describe the data that tasks have left behind, or could have with another seed."""
-    left = [move for move in left_data(runner.world.trace) if move.t >= start]
+    """Yield a warning for each service whose new tasks start, or may start, without their data."""
+    left = [move for move in find_left_behind_data(runner.world.trace) if move.t >= start]
     yield from (move.message for move in left)
     moved = {move.service for move in left if move.left_on}
     restarted = {plan.name for plan in plans if plan.replaced and plan.restarts}
     nodes = [facts.node for facts in runner.simulation.view.committed.nodes.values()]
     old = {spec.name: spec.task.container.mounts for spec in runner.scenario.services}
-    for spec in deployed_later(runner.scenario):
+    for spec in list_services_deployed_by_events(runner.scenario):
         if spec.name not in restarted or spec.name not in old:
             continue
         mounts = spec.task.container.mounts
         for was, now in itertools.product(old[spec.name], mounts):
             source, target = was.source, was.target
             if was.kind == "volume" and target == now.target and source not in ("", now.source):
-                yield f"{spec.name} gets another volume at {target}; its data is in {source}"
-        before, after = node_data(old[spec.name]), node_data(mounts)
+                yield f"{spec.name} gets a different volume at {target}; its data is in {source}"
+        before, after = find_node_local_data(old[spec.name]), find_node_local_data(mounts)
         kept = [
             name
             for name in after.volumes + after.folders
@@ -248,7 +271,7 @@ def _data_warnings(
             )
 
 
-def _labels(scenario: Scenario) -> tuple[str, ...]:
+def _describe_node_labels(scenario: Scenario) -> tuple[str, ...]:
     nodes: dict[str, list[str]] = {}
     for name, node in scenario.cluster.nodes.items():
         engine = {f"engine.labels.{key}": value for key, value in node.engine_labels.items()}
@@ -259,9 +282,9 @@ def _labels(scenario: Scenario) -> tuple[str, ...]:
     return tuple(f"{label} on {', '.join(names)}" for label, names in nodes.items())
 
 
-def _settings(on: Scenario | None, env: Mapping[str, str], client: str | None) -> Json:
+def _build_stack_settings(on: Scenario | None, env: Mapping[str, str], client: str | None) -> Json:
     """Return the settings with which stack files are read."""
-    choice = client_choice(None if on is None else on.cluster)
+    choice = get_client_and_engine_versions(None if on is None else on.cluster)
     versions = {"client": client or choice.client, "engine": choice.engine}
     return {
         "env": {**({} if on is None else on.env), **env},
@@ -269,7 +292,7 @@ def _settings(on: Scenario | None, env: Mapping[str, str], client: str | None) -
     }
 
 
-def _check_files(*files: Path) -> None:
+def _require_readable_files(*files: Path) -> None:
     for file in files:
         try:
             open_file(file).close()
@@ -277,13 +300,15 @@ def _check_files(*files: Path) -> None:
             raise ScenarioError(f"{file}: {error.strerror}") from None
 
 
-def _scenario(old: Stack, on: Scenario | None, given: Json) -> Scenario:
-    """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
-    scenario = load_for_plan(_EMPTY, {"stack": old, **given})
+def _build_scenario(old: Stack, on: Scenario | None, settings: Json) -> Scenario:
+    """Return a scenario that deploys a stack at time 0, with additional `settings`."""
+    scenario = load_for_plan(_EMPTY, {"stack": old, **settings})
     if on is None:
         return scenario
     if not _is_cluster_known(on):
-        on = Scenario.model_validate(dump_stated(on, ("simswarm", "name", "cluster", "images")))
+        on = Scenario.model_validate(
+            dump_explicit_settings(on, ("simswarm", "name", "cluster", "images"))
+        )
     return scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
 
 
@@ -291,19 +316,21 @@ def _is_cluster_known(on: Scenario | None) -> bool:
     return on is not None and not on.origin.assumes
 
 
-def _complete(scenario: Scenario, on: Scenario | None) -> Scenario:
-    """Add what either stack needs from the swarm."""
+def _add_stack_prerequisites(scenario: Scenario, on: Scenario | None) -> Scenario:
+    """Add the external objects and cluster settings that either stack needs."""
     # The old stack needs its external objects even if the new stack would create them.
-    externals = list(external_settings(scenario.model_copy(update={"events": ()})))
-    return complete_cluster(assume(scenario, externals), is_cluster_known=_is_cluster_known(on))
+    externals = list(list_external_resource_settings(scenario.model_copy(update={"events": ()})))
+    return complete_cluster(
+        apply_assumed_settings(scenario, externals), is_cluster_known=_is_cluster_known(on)
+    )
 
 
-def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Stack:
-    """Return the stack of these files, with its external objects still external."""
+def _load_stack(files: Sequence[Path], on: Scenario | None, settings: Json) -> Stack:
+    """Load and merge stack files, leaving references to external objects unresolved."""
     paths = [str(file.resolve()) for file in files]
-    (stack,) = load_for_plan(_EMPTY, {"stack": paths, **given}).stack
+    (stack,) = load_for_plan(_EMPTY, {"stack": paths, **settings}).stack
     for spec in stack.services:
-        if (replicas := task_count(spec.mode) or 0) > MAX_REPLICAS:
+        if (replicas := get_desired_task_count(spec.mode) or 0) > MAX_REPLICAS:
             raise ScenarioError(
                 f"{','.join(map(str, files))}: {spec.name} has {replicas:,} replicas, but plan "
                 f"simulates at most {MAX_REPLICAS:,}; lower the number in a second file: "
@@ -323,30 +350,32 @@ def _adapt_constraints(stack: Stack, *, is_cluster_known: bool) -> Stack:
         deploy = replace(service.deploy, placement=replace(placement, constraints=constraints))
         services.append(replace(service, deploy=deploy))
     config = replace(stack.config, services=tuple(services))
-    return stack._replace(config=config, services=service_specs(config))
+    return stack._replace(config=config, services=build_service_specs(config))
 
 
-def _list_new_externals(scenario: Scenario, old: Stack, new: Stack) -> tuple[str, ...]:
+def _list_new_external_objects(scenario: Scenario, old: Stack, new: Stack) -> tuple[str, ...]:
     """Return the networks, secrets and configs that only the new stack expects to exist."""
-    existing = existing_things(scenario) | {named for named, _ in needed(old.config)}
+    existing = list_available_resources(scenario) | {
+        named for named, _ in list_required_resources(old.config)
+    }
     return tuple(
         f"{kind} {name}"
-        for (kind, name), _ in needed(new.config)
+        for (kind, name), _ in list_required_resources(new.config)
         if kind != "volume" and (kind, name) not in existing
     )
 
 
 def _list_assumptions(scenario: Scenario, on: Scenario | None) -> tuple[str, ...]:
-    """Return the assumptions that a plan doesn't report as external objects or as labels."""
+    """Return the plan's assumptions, except external objects and node labels."""
     return tuple(
-        str(Guess(entry.key, entry.value, entry.reason))
+        str(Assumption(entry.key, entry.value, entry.reason))
         for entry in scenario.assumed
         if not entry.key.startswith("cluster.existing.")
         and (_is_cluster_known(on) or not _NODE_TRAIT.match(entry.key))
     )
 
 
-def _read(
+def _build_service_plans(
     runner: ScenarioRunner, start: Instant, services: Iterable[ServiceSpec]
 ) -> list[ServicePlan]:
     plans = {
@@ -367,7 +396,7 @@ def _read(
             truth.on_record(record)
             task = record.get("task", None)
             container = truth.containers.get((record.node, task))
-            if container and container.healthy and _is_open(runner.simulation.view, container):
+            if container and container.healthy and _is_serving(runner.simulation.view, container):
                 up.add(task)
             else:
                 up.discard(task)
@@ -375,7 +404,7 @@ def _read(
             plan.before = len(up)
             continue
         levels[plan.name].append((record.t, len(up)))
-        _follow(plan, record, (record.t - start) / 1e9)
+        _update_plan_from_trace_record(plan, record, (record.t - start) / 1e9)
     for plan in plans.values():
         steps = [(start, plan.before), *levels[plan.name], (runner.end, 0)]
         plan.after = steps[-2][1]
@@ -391,7 +420,8 @@ def _read(
     return list(plans.values())
 
 
-def _follow(plan: ServicePlan, record: TraceRecord, after: float) -> None:
+def _update_plan_from_trace_record(plan: ServicePlan, record: TraceRecord, after: float) -> None:
+    """Update a service's plan from a trace record, `after` seconds into the deploy."""
     match record.kind:
         case "service.spec":
             if record.get("action") != "create" or plan.before == 0:

@@ -14,17 +14,17 @@ import numpy as np
 from simswarm.analysis.sweep.job import run_job
 from simswarm.analysis.sweep.sweep import Plan, Sweep, plan
 from simswarm.analysis.sweep.table import Table
-from simswarm.api import scenario_of
-from simswarm.files.problems import errors_at
+from simswarm.api import resolve_scenario
+from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
-from simswarm.runner.executor import process_pool
-from simswarm.runner.journal import Row, locked_folder
+from simswarm.runner.executor import create_process_pool
+from simswarm.runner.journal import Row, lock_directory
 from simswarm.runner.results.run import warn_of_private_files
-from simswarm.runner.runner import require_swarm
+from simswarm.runner.runner import require_supported_scenario
 from simswarm.scenario.grammar import quantities
 from simswarm.scenario.grammar.quantities import MAX_RUNS
-from simswarm.scenario.loading.load import load_changed
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.load import load_locked_with_overrides
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 
 
@@ -39,98 +39,126 @@ def sweep(
     jobs: int | None = None,
     out: str | Path | None = None,
 ) -> Table:
-    """Run a scenario with every seed and every combination of grid values, on all cores.
+    """Run a scenario for every seed and every combination of grid values, in parallel.
 
-    `seeds`, `grid` and `measure` each replace that key of the scenario's `sweep`. Without `until`,
-    a run continues until its measured times are known, up to 30 minutes after the last event.
+    `seeds`, `grid` and `measure` each override the same key of the scenario's `sweep` section.
+    Unless the scenario sets `until`, a run continues until all its measured times are known, for up
+    to 30 simulated minutes after the last event.
 
     Args:
-        source: As for `run`.
-        seeds: `range(1, 41)`, `"1..40"`, or their number, `40`. Default: 1 to 100.
-        grid: Values by path: `{"cluster.managers": [3, 5, 7]}`.
-        measure: Names or kinds of expectations, or `leader_changes`, `term` and `tasks`. Default:
-            every expectation that measures the time until a state is reached.
-        set: Values to put in place of the file's in all runs, by path.
-        jobs: The number of processes; default: one per core.
-        out: A folder for the files of `simswarm sweep --out`; an interrupted sweep continues
-            there. Without it nothing is written.
+        source: The scenario, in any form that `simswarm.run` accepts.
+        seeds: An iterable of non-negative integers, a range string such as `"1..40"`, or a count:
+            `40` means seeds 1 to 40. If the scenario has no `sweep` section, the default is 1 to
+            100.
+        grid: The values to test for each setting, by path: `{"cluster.managers": [3, 5, 7]}`.
+        measure: The metrics to collect: names or kinds of expectations, or the counts
+            `leader_changes`, `term` and `tasks`. The default is every expectation that measures a
+            duration.
+        set: Settings to override in all runs, by path, as with `--set`.
+        jobs: The number of worker processes. The default is one per core.
+        out: A directory for the files that `simswarm sweep --out` writes. An interrupted sweep
+            resumes from there. By default, no file is written.
+
+    Returns:
+        A `Table` with one row per run.
 
     Raises:
-        ScenarioError: the scenario, a value of the grid or a measure is wrong.
-        ValueError: the seeds are wrong, or a path of the grid has no list of values.
-        FailedPrecondition: `out` holds another sweep.
+        ScenarioError: The scenario, a grid value or a measure is invalid.
+        ValueError: `seeds` or `jobs` is invalid, or a grid path has no list of distinct values.
+        FailedPrecondition: `out` contains a different sweep.
         OSError: `out` can't be created, or the sweep would overwrite an input file there.
+
+    Example:
+        >>> import simswarm
+        >>> scenario = '''
+        ... simswarm: 1
+        ... events: [{id: crash, at: 1s, crash: leader}]
+        ... expect: [{leader_elected: {after: crash, within: 2m}}]
+        ... '''
+        >>> table = simswarm.sweep(scenario, seeds=3, grid={"cluster.managers": [3, 5]}, jobs=1)
+        >>> table["cluster.managers"].tolist()
+        [3, 3, 3, 5, 5, 5]
+        >>> table.quantile("leader_elected", 0.5) < 60  # the median failover time, in seconds
+        True
     """
     if jobs is not None and jobs < 1:
         raise ValueError(f"jobs: expected at least 1, found {jobs}")
-    scenario = scenario_of(source, set)
-    require_swarm(scenario)
+    scenario = resolve_scenario(source, set)
+    require_supported_scenario(scenario)
+    if isinstance(measure, str):
+        measure = [measure]
     planned = plan(
         scenario,
-        None if seeds is None else _seeds(seeds),
-        None if grid is None else _grid(scenario, grid),
-        None if measure is None else [measure] if isinstance(measure, str) else list(measure),
+        None if seeds is None else _parse_seeds(seeds),
+        None if grid is None else _parse_grid(scenario, grid),
+        None if measure is None else list(measure),
     )
     for note in planned.notes:
         warnings.warn(note, stacklevel=2)
-    rows = _run(planned, jobs) if out is None else _run_in(Path(out), planned, jobs)
-    return Table(scenario.name, planned.paths, planned.measures, planned.table(rows), scenario)
+    rows = _run_sweep(planned, jobs) if out is None else _run_in_directory(Path(out), planned, jobs)
+    return Table(
+        scenario.name, planned.paths, planned.measures, planned.build_table(rows), scenario
+    )
 
 
-def _run(planned: Plan, jobs: int | None) -> list[Row]:
-    with process_pool(jobs, imports_main=False) as pool:
-        futures = [pool.submit(run_job, job) for job in planned.jobs(pool.count)]
+def _run_sweep(planned: Plan, jobs: int | None) -> list[Row]:
+    with create_process_pool(jobs, imports_main=False) as pool:
+        futures = [pool.submit(run_job, job) for job in planned.build_jobs(pool.count)]
         return [row for future in futures for row in future.result()]
 
 
-def _run_in(folder: Path, planned: Plan, jobs: int | None) -> list[Row]:
+def _run_in_directory(folder: Path, planned: Plan, jobs: int | None) -> list[Row]:
     warn_of_private_files(planned.file_warnings)
-    with locked_folder(folder):
+    with lock_directory(folder):
         running = Sweep(planned, folder)
-        with process_pool(jobs, imports_main=False) as pool:
+        with create_process_pool(jobs, imports_main=False) as pool:
             running.run(pool, pool.count)
         running.write()
     return running.rows
 
 
-def _seeds(given: int | str | Iterable[int]) -> list[int]:
+def _parse_seeds(value: int | str | Iterable[int]) -> list[int]:
     problem = (
-        f"seeds={given!r}: expected a number of seeds, '1..40', or whole numbers from 0; "
+        f"seeds={value!r}: expected a number of seeds, '1..40', or non-negative integers; "
         f"at most {MAX_RUNS:,} seeds"
     )
-    found: list[Any] = []
-    if isinstance(given, str):
+    seeds: list[Any] = []
+    if isinstance(value, str):
         try:
-            found = list(quantities.seeds(given))
+            seeds = list(quantities.parse_seeds(value))
         except ValueError:
             raise ValueError(problem) from None
-    elif isinstance(given, Iterable):
-        found = list(islice(given, MAX_RUNS + 1))
-    elif isinstance(given, int | np.integer) and given <= MAX_RUNS:
-        found = list(range(1, given + 1))
-    if not 0 < len(found) <= MAX_RUNS:
+    elif isinstance(value, Iterable):
+        seeds = list(islice(value, MAX_RUNS + 1))
+    elif isinstance(value, int | np.integer) and value <= MAX_RUNS:
+        seeds = list(range(1, value + 1))
+    if not 0 < len(seeds) <= MAX_RUNS:
         raise ValueError(problem)
-    if not all(isinstance(seed, Integral) and int(seed) >= 0 for seed in found):
+    if not all(isinstance(seed, Integral) and int(seed) >= 0 for seed in seeds):
         raise ValueError(problem)
     # a seed that is given twice is the same run, and must not narrow an interval
-    return list(dict.fromkeys(map(int, found)))
+    return list(dict.fromkeys(map(int, seeds)))
 
 
-def _grid(scenario: Scenario, given: Mapping[str, Iterable[Any]]) -> dict[str, list[Any]]:
-    """Return the grid as lists, after the checks that a grid in a file gets."""
-    grid = {path: _values(path, values) for path, values in given.items()}
-    with errors_at("the argument 'grid'"):
-        load_changed(lock(scenario), {"sweep.grid": grid}, Path(scenario.file).parent)
+def _parse_grid(scenario: Scenario, raw_grid: Mapping[str, Iterable[Any]]) -> dict[str, list[Any]]:
+    """Return the grid with lists as values, validated in the same way as a grid in a file."""
+    grid = {path: _parse_grid_values(path, values) for path, values in raw_grid.items()}
+    with attribute_errors_to_call("the argument 'grid'"):
+        load_locked_with_overrides(
+            format_locked_scenario(scenario), {"sweep.grid": grid}, Path(scenario.file).parent
+        )
     return grid
 
 
-def _values(path: str, given: object) -> list[Any]:
+def _parse_grid_values(path: str, raw_values: object) -> list[Any]:
     values: list[Any] = []
-    if isinstance(given, Iterable) and not isinstance(given, str | Mapping):
-        values = list(given)
+    if isinstance(raw_values, Iterable) and not isinstance(raw_values, str | Mapping):
+        values = list(raw_values)
     if not values:
-        raise ValueError(f"grid: '{path}' needs a list of values, such as [3, 5], found {given!r}")
+        raise ValueError(
+            f"grid: '{path}' needs a list of values, such as [3, 5], found {raw_values!r}"
+        )
     plain = [value.item() if isinstance(value, np.generic) else value for value in values]
     if any(value in plain[:place] for place, value in enumerate(plain)):
-        raise ValueError(f"grid: '{path}' has a value twice: {plain}")
+        raise ValueError(f"grid: '{path}' has duplicate values: {plain}")
     return plain

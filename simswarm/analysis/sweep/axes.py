@@ -1,10 +1,10 @@
-"""The unit and the limit of a sweep's measure, for the axis of its distribution."""
+"""Determines the axis title and the expected limit for plotting a metric of a sweep."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.runner.expectations.checks import is_held
+from simswarm.runner.expectations.checks import must_stay_in_bounds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario, expect
 from simswarm.swarm.base.time import Duration
@@ -17,14 +17,14 @@ _COUNTS = {
 
 
 class Axis(NamedTuple):
-    """The title of an axis, and the limit that the expectation sets, in the same unit."""
+    """The title of a plot axis, and the limit that the plotted expectation sets on that axis."""
 
     title: str
     limit: float | None = None
 
     @property
     def is_time(self) -> bool:
-        """True if its values are seconds."""
+        """True if the axis is measured in seconds."""
         return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
 
 
@@ -33,40 +33,47 @@ def measures_duration(check: expect.Check) -> bool:
     if isinstance(check, expect.Availability):
         return check.measures_downtime
     if isinstance(check, expect.Running | expect.Spread | expect.Placement):
-        return not is_held(check)
-    return isinstance(check, expect.Reached | expect.Eventually)
+        return not must_stay_in_bounds(check)
+    return isinstance(check, expect.DeadlineExpectation | expect.Eventually)
 
 
-def axis_of(scenario: Scenario, measure: str) -> Axis:
-    """Return the axis of a measure: a count, or the name or kind of an expectation."""
+def build_axis(scenario: Scenario, measure: str) -> Axis:
+    """Return the plot axis for a sweep metric.
+
+    `measure` is the name of a counter, or the name or kind of an expectation.
+    """
     if measure in _COUNTS:
         return Axis(_COUNTS[measure])
-    names = expect.expectation_names(scenario.expect)
+    names = expect.derive_expectation_names(scenario.expect)
     expectations = {expectation.kind: expectation for expectation in reversed(scenario.expect)}
     expectations |= zip(names, scenario.expect, strict=True)
     check = expectations[measure].check if measure in expectations else None
     match check:
         case expect.Availability():
-            return _availability(check)
+            return _build_availability_axis(check)
         case expect.DataKept():
             return Axis("tasks that lost their data", 0)
         case expect.Raft(leader_changes=None):
             return Axis("committed entries lost", check.committed_lost)
         case expect.Raft():
             return Axis("changes of leader", check.leader_changes)
-        case expect.Running() | expect.Spread() | expect.Placement() if is_held(check):
+        case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
-        case expect.Reached() | expect.Eventually():
-            return Axis(f"seconds until '{measure}' holds", _seconds(check.within))
+        case expect.DeadlineExpectation() | expect.Eventually():
+            return Axis(f"seconds until '{measure}' holds", _to_seconds(check.within))
         case _:
             return Axis(measure)
 
 
-def _availability(check: expect.Availability) -> Axis:
-    """Return the axis of the last limit that the checker evaluates, which is the one measured."""
+def _build_availability_axis(check: expect.Availability) -> Axis:
+    """Return the plot axis for an availability expectation.
+
+    If the expectation has several limits, the measured value belongs to the limit that is evaluated
+    last.
+    """
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
-        return Axis(f"p{percent} of latencies in seconds", _seconds(limit))
+        return Axis(f"p{percent} of latencies in seconds", _to_seconds(limit))
     if isinstance(check.failed_requests, Portion):
         return Axis("failed requests in %", check.failed_requests.millionths / 1e4)
     if check.failed_requests is not None:
@@ -77,8 +84,8 @@ def _availability(check: expect.Availability) -> Axis:
         return Axis("lowest share of running tasks in %", check.min.millionths / 1e4)
     if check.min is not None:
         return Axis("lowest number of running tasks", check.min)
-    return Axis("longest downtime in seconds", _seconds(check.max_downtime))
+    return Axis("longest downtime in seconds", _to_seconds(check.max_downtime))
 
 
-def _seconds(duration: Duration | None) -> float | None:
+def _to_seconds(duration: Duration | None) -> float | None:
     return None if duration is None else duration / 1e9

@@ -1,10 +1,10 @@
-"""Lists the inputs of a scenario that `sensitivity` varies, and those that it skips.
+"""Lists the inputs of a scenario that a sensitivity analysis varies or skips.
 
-Inputs are every guess of a run, and the times that the user has estimated or measured: those of
-images and applications, the delay of the network, the tick of managers. A distribution is scaled as
-a whole and described by its middle. An input that no unchanged run has used is skipped.
+The inputs are all assumptions of a run, and the durations that the user has estimated or measured:
+image and application timings, network latency, the heartbeat and the Raft tick. A distribution is
+scaled proportionally and identified by its median. Inputs that no baseline run uses are skipped.
 
-Not here: running them (`sensitivity.py`).
+The analysis itself is implemented in `sensitivity.py`.
 """
 
 from __future__ import annotations
@@ -15,25 +15,25 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from simswarm.analysis.sweep.job import Cell
-from simswarm.runner.results.guesses import (
+from simswarm.runner.results.assumptions import (
     NETWORK,
     UNKNOWN_CALLS,
     Usage,
-    asks_about_data,
-    idle_settings,
-    image_entries,
-    image_key,
+    depends_on_stored_data,
+    find_image_entries,
+    find_unused_settings,
+    format_image_key,
 )
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
     Quantiles,
     Uniform,
-    distribution,
-    write_distribution,
+    parse_distribution,
+    serialize_distribution,
 )
-from simswarm.scenario.grammar.quantities import cpus, memory, write_cpus
-from simswarm.scenario.guesses import Guess
+from simswarm.scenario.grammar.quantities import parse_cpus, parse_memory, serialize_cpus
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import LISTEN
@@ -51,25 +51,27 @@ ALTERNATIVES = {
     "resolve": ("always", "once", "15s"),
     "state": ("none", "volume"),
 }
-"""The values that are tried for a guess, by the last step of its key."""
+"""The alternative values to test for an assumed setting, keyed by the last component of the
+setting's path.
+"""
 NOT_REACHED = "no request reached the service"
 
 
 @dataclass(frozen=True)
-class Time:
-    """A time that the verdicts may depend on."""
+class DurationInput:
+    """A duration setting that the sensitivity analysis varies."""
 
     path: str
-    """The path as in `--set`."""
+    """The path of the setting, in the syntax of `--set`."""
     now: Distribution
-    guessed: bool
-    """True if it is a default of the model that the scenario doesn't set."""
+    assumed: bool
+    """True if the value is an assumed default, not set by the scenario."""
     plausible: tuple[Duration, ...] = ()
-    """The values to try, if multiples of the present one won't do."""
+    """The values to test instead of multiples of the current value, if any."""
 
     @property
-    def middle(self) -> Duration:
-        """The present middle of its distribution."""
+    def median(self) -> Duration:
+        """The median of the current distribution."""
         match self.now:
             case Fixed(span):
                 return span
@@ -78,80 +80,98 @@ class Time:
         return self.now.p50
 
     @property
-    def others(self) -> Sequence[Duration]:
-        """The middles to try, in ascending order."""
-        multiples = [round(self.middle * factor) for factor in FACTORS]
-        return self.plausible or (multiples if self.middle else VALUES_FOR_ZERO)
+    def alternatives(self) -> Sequence[Duration]:
+        """The alternative medians to test, in ascending order."""
+        multiples = [round(self.median * factor) for factor in FACTORS]
+        return self.plausible or (multiples if self.median else VALUES_FOR_ZERO)
 
-    def at(self, middle: Duration) -> Distribution:
-        """Return the same distribution around another middle."""
-        old = self.middle
+    def scale_to_median(self, median: Duration) -> Distribution:
+        """Return the current distribution, scaled to a different median."""
+        old = self.median
         if old == 0 or isinstance(self.now, Fixed):
-            return Fixed(middle)
+            return Fixed(median)
         if isinstance(self.now, Uniform):
-            return Uniform(self.now.low * middle // old, self.now.high * middle // old)
-        return Quantiles(middle, self.now.p99 * middle // old)
+            return Uniform(self.now.low * median // old, self.now.high * median // old)
+        return Quantiles(median, self.now.p99 * median // old)
 
-    def cell(self, middle: Duration) -> Cell:
-        """Return the settings for another middle."""
-        return Cell(((self.path, json.dumps(write_distribution(self.at(middle)))),))
+    def build_cell(self, median: Duration) -> Cell:
+        """Return the sweep cell that sets this input to a different median."""
+        return Cell(
+            ((self.path, json.dumps(serialize_distribution(self.scale_to_median(median)))),)
+        )
 
 
 @dataclass(frozen=True)
-class Choice:
-    """A guess that is no time, with the values to try instead, as `--set` takes them."""
+class ChoiceInput:
+    """An assumed setting, other than a duration, that the sensitivity analysis varies.
+
+    Its alternative values are in `--set` syntax.
+    """
 
     path: str
     now: str
-    others: tuple[str, ...]
-    guessed: bool = True
+    alternatives: tuple[str, ...]
+    assumed: bool = True
 
-    def cell(self, value: str) -> Cell:
-        """Return the settings for another value."""
+    def build_cell(self, value: str) -> Cell:
+        """Return the sweep cell that sets this input to an alternative value."""
         return Cell(((self.path, value),))
 
 
 @dataclass(frozen=True)
-class Skipped:
-    """An input that isn't varied."""
+class SkippedInput:
+    """A scenario setting that the sensitivity analysis does not vary, with the reason."""
 
     path: str
     reason: str
 
 
-Input: TypeAlias = Time | Choice
+Input: TypeAlias = DurationInput | ChoiceInput
 
 
-def inputs(scenario: Scenario, usage: Usage, guesses: Sequence[Guess]) -> list[Input | Skipped]:
-    """Return every input once, given what the unchanged runs have used and guessed."""
+def list_inputs(
+    scenario: Scenario, usage: Usage, assumptions: Sequence[Assumption]
+) -> list[Input | SkippedInput]:
+    """Return the scenario settings that a sensitivity analysis varies or skips, without duplicates.
+
+    They are derived from the features that the baseline runs used and the assumptions that those
+    runs made.
+    """
     cluster = scenario.cluster
     latency = cluster.network.latency
-    found = [
-        *_of_images(scenario, usage),
-        *_of_applications(scenario, usage),
-        *(_of_guess(one, scenario, usage) for one in guesses if _has_own_key(one)),
-        Time("cluster.network.latency", latency or Fixed(LAN_LATENCY), latency is None),
-        Time("cluster.dispatcher_heartbeat", Fixed(cluster.dispatcher_heartbeat), False),
-        Time("cluster.raft.tick", Fixed(cluster.raft.tick), False),
+    candidates = [
+        *_list_image_inputs(scenario, usage),
+        *_list_application_inputs(scenario, usage),
+        *(
+            _convert_assumption_to_input(assumption, scenario, usage)
+            for assumption in assumptions
+            if _needs_separate_input(assumption)
+        ),
+        DurationInput("cluster.network.latency", latency or Fixed(LAN_LATENCY), latency is None),
+        DurationInput("cluster.dispatcher_heartbeat", Fixed(cluster.dispatcher_heartbeat), False),
+        DurationInput("cluster.raft.tick", Fixed(cluster.raft.tick), False),
     ]
-    return list({one.path: one for one in found}.values())
+    return list({candidate.path: candidate for candidate in candidates}.values())
 
 
-def _has_own_key(guess: Guess) -> bool:
-    """Return False for the guesses that are listed with their image, or as the latency."""
-    return guess.key != NETWORK and not guess.key.startswith("images")
+def _needs_separate_input(assumption: Assumption) -> bool:
+    """Return True if an assumption needs its own entry in the list of inputs.
+
+    Image settings and the network latency do not, because they are listed separately.
+    """
+    return assumption.key != NETWORK and not assumption.key.startswith("images")
 
 
-def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipped]:
-    named = [spec.task.container.image for one in scenario.all_stacks for spec in one.services]
-    entries = image_entries(named, scenario)
+def _list_image_inputs(scenario: Scenario, usage: Usage) -> Iterator[Input | SkippedInput]:
+    named = [spec.task.container.image for stack in scenario.all_stacks for spec in stack.services]
+    entries = find_image_entries(named, scenario)
     for name in dict.fromkeys([*scenario.images, *entries, *sorted(usage.pulled)]):
-        unused = idle_settings(name, scenario, usage)
-        for field, given in _image_inputs(name, scenario):
-            yield Skipped(given.path, unused[field]) if field in unused else given
+        unused = find_unused_settings(name, scenario, usage)
+        for field, image_input in _list_inputs_of_image(name, scenario):
+            yield SkippedInput(image_input.path, unused[field]) if field in unused else image_input
 
 
-def _image_inputs(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
+def _list_inputs_of_image(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
     image = scenario.image(name)
     times = {
         "pull": image.pull,
@@ -162,56 +182,63 @@ def _image_inputs(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
         "job": image.job,
         "exit.after": image.exit and image.exit.after,
     }
-    guessed = [*image.guessed_times, *(["stop"] if image.stop == Fixed(0) else [])]
-    assumed = [one.key for one in scenario.assumed]
+    default_fields = [*image.defaulted_timings, *(["stop"] if image.stop == Fixed(0) else [])]
+    assumed = [assumption.key for assumption in scenario.assumed]
     for field, value in times.items():
         if isinstance(value, Fixed | Uniform | Quantiles):
-            key = image_key(name, field)
-            yield field, Time(key, value, field in guessed or key in assumed)
+            key = format_image_key(name, field)
+            yield field, DurationInput(key, value, field in default_fields or key in assumed)
     if image.listen is None:
-        yield "listen", Time(image_key(name, "listen"), LISTEN, True, VALUES_FOR_LISTEN)
+        yield (
+            "listen",
+            DurationInput(format_image_key(name, "listen"), LISTEN, True, VALUES_FOR_LISTEN),
+        )
     if image.sigterm is None:
-        yield "sigterm", _choice(Guess(image_key(name, "sigterm"), "drop"))
+        yield "sigterm", _build_choice_input(Assumption(format_image_key(name, "sigterm"), "drop"))
 
 
-def _of_applications(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipped]:
-    """Yield the written times, and skip the services without requests."""
+def _list_application_inputs(scenario: Scenario, usage: Usage) -> Iterator[Input | SkippedInput]:
+    """Yield the declared application timings. Services that received no requests are skipped."""
     for name in dict.fromkeys([*(spec.name for spec in scenario.services), *scenario.applications]):
         application, path = scenario.applications.get(name), f"applications.{name}.takes"
         if name not in usage.reached:
             if scenario.traffic:
-                yield Skipped(path, NOT_REACHED)
+                yield SkippedInput(path, NOT_REACHED)
         elif application is not None and application.takes is not None:
-            yield Time(path, application.takes, False)
+            yield DurationInput(path, application.takes, False)
         if application is not None and application.needs_timeout is not None:
             key = f"applications.{name}.needs_timeout"
-            yield Time(key, Fixed(application.needs_timeout), False)
+            yield DurationInput(key, Fixed(application.needs_timeout), False)
 
 
-def _of_guess(guess: Guess, scenario: Scenario, usage: Usage) -> Input | Skipped:
-    key, value = guess.key, guess.value
+def _convert_assumption_to_input(
+    assumption: Assumption, scenario: Scenario, usage: Usage
+) -> Input | SkippedInput:
+    key, value = assumption.key, assumption.value
     if key.startswith("cluster.") and not key.startswith("cluster.node."):
-        return Skipped(key, "the stack can't run without it")
-    match guess.field:
+        return SkippedInput(key, "the stack can't run without this setting")
+    match assumption.field:
         case "takes" | "boot" | "needs_timeout":
-            return Time(key, distribution(value), True)
+            return DurationInput(key, parse_distribution(value), True)
         case "cpus":
-            sizes = cpus(value) // 2, cpus(value) * 2
-            return Choice(key, value, tuple(str(write_cpus(size)) for size in sizes))
+            sizes = parse_cpus(value) // 2, parse_cpus(value) * 2
+            return ChoiceInput(key, value, tuple(str(serialize_cpus(size)) for size in sizes))
         case "memory":
-            megabytes = memory(value) // 2**20
-            return Choice(key, value, (f"{megabytes // 2}m", f"{megabytes * 2}m"))
-        case "calls" if guess.reason == UNKNOWN_CALLS:
-            return Skipped(key, "dependencies are unknown, so there is nothing to try")
+            megabytes = parse_memory(value) // 2**20
+            return ChoiceInput(key, value, (f"{megabytes // 2}m", f"{megabytes * 2}m"))
+        case "calls" if assumption.reason == UNKNOWN_CALLS:
+            return SkippedInput(key, "dependencies are unknown, so they can't be varied")
         case "calls" | "resolve" if key.split(".")[1] not in usage.reached:
-            return Skipped(key, NOT_REACHED)
-        case "state" if not asks_about_data(scenario):
-            return Skipped(key, "no expectation is about data")
+            return SkippedInput(key, NOT_REACHED)
+        case "state" if not depends_on_stored_data(scenario):
+            return SkippedInput(key, "no expectation depends on stored data")
         case field if field in ALTERNATIVES:
-            return _choice(guess)
-    return Skipped(key, "there is no other value to try")
+            return _build_choice_input(assumption)
+    return SkippedInput(key, "this setting has no alternative value to test")
 
 
-def _choice(guess: Guess) -> Choice:
-    others = tuple(value for value in ALTERNATIVES[guess.field] if value != guess.value)
-    return Choice(guess.key, guess.value, others)
+def _build_choice_input(assumption: Assumption) -> ChoiceInput:
+    alternatives = tuple(
+        value for value in ALTERNATIVES[assumption.field] if value != assumption.value
+    )
+    return ChoiceInput(assumption.key, assumption.value, alternatives)

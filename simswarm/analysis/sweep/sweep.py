@@ -10,7 +10,7 @@ The tables are sorted by cell and seed, whatever order the runs had. The summary
 cell: the share of passed runs with its interval, and quantiles of the measures, which include
 censored runs.
 
-Not here: the work of a single process (`job.py`), progress output (`cli/sweep.py`).
+The work of a single process is implemented in `job.py`, and progress output in `cli/sweep.py`.
 """
 
 from __future__ import annotations
@@ -32,28 +32,33 @@ from simswarm.analysis.sweep.job import (
     COUNTS,
     Cell,
     Job,
-    cell_scenario,
-    cells,
+    expand_grid,
+    load_cell_scenario,
     run_job,
     save_bundle,
     split_runs,
 )
-from simswarm.files.userfiles import ByProduct, refuse_inputs, replacing, write_file
+from simswarm.files.userfiles import (
+    OptionalOutput,
+    refuse_overwriting_inputs,
+    replace_atomically,
+    write_file,
+)
 from simswarm.report.figure import write_csv
-from simswarm.report.sample import Sample, share_interval
-from simswarm.runner.executor import result_of
-from simswarm.runner.journal import Journal, Row, run_parameters
+from simswarm.report.sample import Sample, compute_wilson_interval
+from simswarm.runner.executor import get_job_result
+from simswarm.runner.journal import Journal, Row, build_run_parameters
 from simswarm.scenario.grammar.quantities import MAX_RUNS
-from simswarm.scenario.loading.lint import unused_image_notes
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.lint import format_unused_image_warnings
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.expect import expectation_names
+from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.values import Value
 
 SEEDS_PER_JOB = 4
-WAITING_JOBS = 4
-"""Jobs submitted to the executor beyond those that its workers are doing."""
+MAX_QUEUED_JOBS = 4
+"""The number of jobs to queue in the executor in addition to the running ones."""
 FAILURES_KEPT = 20
 FILES = ("journal.ndjson", "runs.csv", "runs.parquet", "summary.csv", "scenario.lock.yaml")
 COLUMNS = (
@@ -72,20 +77,20 @@ OnRows = Callable[[Sequence[Row]], None]
 
 
 class Plan(Value, frozen=True):
-    """The cells, seeds and measures of a sweep."""
+    """The specification of a sweep: its scenario, grid combinations (cells), seeds and metrics."""
 
     scenario: Scenario
     cells: tuple[Cell, ...]
     seeds: tuple[int, ...]
     measures: tuple[str, ...]
     file_warnings: tuple[str, ...] = ()
-    """Warnings of the private files that any cell reads."""
+    """The warnings about private files that any cell reads."""
     notes: tuple[str, ...] = ()
-    """A sentence for each entry of `images` that has no effect in any cell."""
+    """A warning for each entry of `images` that has no effect in any cell."""
 
     @property
     def base(self) -> str:
-        """The folder that paths in the grid are relative to."""
+        """The directory that paths in the grid are relative to."""
         return str(Path(self.scenario.file).parent)
 
     @property
@@ -95,25 +100,28 @@ class Plan(Value, frozen=True):
 
     @property
     def total(self) -> int:
-        """The number of all runs."""
+        """The total number of runs."""
         return len(self.cells) * len(self.seeds)
 
     @property
     def parameters(self) -> Row:
-        """Return what identifies its journal."""
-        text = sha256(lock(self.scenario).encode()).hexdigest()
-        words = [cell.words for cell in self.cells]
-        return run_parameters(scenario=text, cells=words, measures=self.measures)
+        """The parameters that identify this sweep's journal when the sweep is resumed."""
+        text = sha256(format_locked_scenario(self.scenario).encode()).hexdigest()
+        labels = [cell.label for cell in self.cells]
+        return build_run_parameters(scenario=text, cells=labels, measures=self.measures)
 
-    def jobs(self, workers: int, done: Collection[tuple[int, int]] = ()) -> Iterator[Job]:
-        """Yield jobs that save no bundles, for all runs except the (cell, seed) in `done`."""
-        text, left = lock(self.scenario), self.total - len(done)
+    def build_jobs(self, workers: int, done: Collection[tuple[int, int]] = ()) -> Iterator[Job]:
+        """Yield the jobs for all runs whose (cell index, seed) pair is not in `done`.
+
+        These jobs do not save bundles.
+        """
+        text, left = format_locked_scenario(self.scenario), self.total - len(done)
         size = max(1, min(SEEDS_PER_JOB, left // (SEEDS_PER_JOB * workers)))  # keep all busy
         for cell, seeds in split_runs(len(self.cells), self.seeds, done, size):
             yield Job(text, self.cells[cell], cell, seeds, self.measures, None, self.base)
 
-    def table(self, rows: Iterable[Row]) -> list[Row]:
-        """Return these runs with their grid values, sorted by cell and seed."""
+    def build_table(self, rows: Iterable[Row]) -> list[Row]:
+        """Return the result rows with their grid values added, sorted by cell and seed."""
         return [
             {**dict(self.cells[row["cell"]].values), **row}
             for row in sorted(rows, key=lambda row: (row["cell"], row["seed"]))
@@ -139,34 +147,37 @@ def plan(
     grid: Mapping[str, Sequence[Any]] | None = None,
     measures: Sequence[str] | None = None,
 ) -> Plan:
-    """Return the sweep that a scenario describes; other arguments replace parts of it.
+    """Build the plan of a parameter sweep from a scenario.
+
+    If given, `seeds`, `grid` and `measures` override the scenario's `sweep` section.
 
     Every cell is read and checked before the first run.
 
     Raises:
         ScenarioError: a grid value makes the scenario invalid, or it can't run yet.
     """
-    described = scenario.sweep
+    section = scenario.sweep
     if grid is None:
-        grid = described.grid if described else {}
-    if measures is None and described:
-        measures = described.measure
-    chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
+        grid = section.grid if section else {}
+    if measures is None and section:
+        measures = section.measure
+    default_seeds = section.seeds if section else range(1, 101)
+    chosen = tuple(default_seeds if seeds is None else seeds)
     check_run_count(grid, len(chosen))
-    found = tuple(cells(grid))
-    text = lock(scenario)
+    grid_cells = tuple(expand_grid(grid))
+    text = format_locked_scenario(scenario)
     warnings = dict(scenario.origin.file_warnings)
-    notes = unused_image_notes(scenario)
-    for cell in found:
-        varied = cell_scenario(text, cell, str(Path(scenario.file).parent))
+    notes = format_unused_image_warnings(scenario)
+    for cell in grid_cells:
+        varied = load_cell_scenario(text, cell, str(Path(scenario.file).parent))
         warnings |= varied.origin.file_warnings
-        unused = unused_image_notes(varied)
+        unused = format_unused_image_warnings(varied)
         notes = {name: note for name, note in notes.items() if name in unused}
-    measured = _measures(scenario, measures)
-    return Plan(scenario, found, chosen, measured, tuple(warnings), tuple(notes.values()))
+    measured = _resolve_measures(scenario, measures)
+    return Plan(scenario, grid_cells, chosen, measured, tuple(warnings), tuple(notes.values()))
 
 
-def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...]:
+def _resolve_measures(scenario: Scenario, requested: Sequence[str] | None) -> tuple[str, ...]:
     """Return the measures of the sweep, one per column.
 
     The default is every expectation that measures a duration. If several expectations have the same
@@ -175,40 +186,40 @@ def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...
     Raises:
         ScenarioError: an expectation has the name of another column.
     """
-    names = expectation_names(scenario.expect)
+    names = derive_expectation_names(scenario.expect)
     by_kind: dict[str, list[str]] = {}
     for expectation, name in zip(scenario.expect, names, strict=True):
         by_kind.setdefault(expectation.kind, []).append(name)
-    if asked is None:
-        asked = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
+    if requested is None:
+        requested = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
         for expectation, name in zip(scenario.expect, names, strict=True):
             if measures_duration(expectation.check) and name not in (*COLUMNS, *COUNTS):
-                asked.append(expectation.kind if by_kind[expectation.kind] == [name] else name)
-    chosen = [one.name for one in scenario.expect]
-    found: dict[str, None] = {}
-    for measure in asked:
-        of_kind = by_kind.get(measure, []) if measure not in chosen else []
-        found.update(dict.fromkeys(of_kind if len(of_kind) > 1 else [measure]))
-    for name in found:
+                requested.append(expectation.kind if by_kind[expectation.kind] == [name] else name)
+    explicit_names = [expectation.name for expectation in scenario.expect]
+    measures: dict[str, None] = {}
+    for measure in requested:
+        of_kind = by_kind.get(measure, []) if measure not in explicit_names else []
+        measures.update(dict.fromkeys(of_kind if len(of_kind) > 1 else [measure]))
+    for name in measures:
         if name in COLUMNS or (name in COUNTS and name in names):
             raise ScenarioError(
                 f"'{name}' is a column of every sweep: give the expectation another name"
             )
-    return tuple(found)
+    return tuple(measures)
 
 
 class Sweep:
-    """A sweep in its folder, with finished and remaining runs."""
+    """A resumable sweep, which tracks its finished and remaining runs in an output directory."""
 
     def __init__(self, plan: Plan, folder: Path, *, saves: bool = True) -> None:
-        """Continue the sweep in this folder, if there is one. Without `saves`, use no files.
+        """Open a sweep, resuming from `folder` if possible. If `saves` is False, no files are used.
 
         Raises:
-            FailedPrecondition: the folder contains another sweep.
+            FailedPrecondition: The directory contains a different sweep.
             OSError: a file of the sweep would overwrite an input file.
         """
         outputs = [*(folder / name for name in FILES), *folder.glob("failures/*.swrun")]
-        refuse_inputs(*outputs, inputs=plan.scenario.origin.input_files)
+        refuse_overwriting_inputs(*outputs, inputs=plan.scenario.origin.input_files)
         self.saves = saves
         self.plan = plan
         self.folder = folder
@@ -232,25 +243,24 @@ class Sweep:
         *,
         remote: bool = False,
     ) -> None:
-        """Do the remaining runs. Rows are written to the journal as they arrive, so an interrupt
-        keeps them.
+        """Execute the remaining runs, and write each result to the journal as it arrives.
 
         Args:
             executor: Runs the jobs.
             workers: The number of its workers.
             on_rows: Called with new rows.
-            remote: True if the workers have other disks; failed runs are then saved here.
+            remote: True if the workers are on other machines; failed runs are then saved locally.
         """
-        jobs = self._jobs(workers, remote)
+        jobs = self._list_remaining_jobs(workers, remote)
         running: dict[Future[list[Row]], Job] = {}
         while True:
-            for job in islice(jobs, workers + WAITING_JOBS - len(running)):
+            for job in islice(jobs, workers + MAX_QUEUED_JOBS - len(running)):
                 running[executor.submit(run_job, job)] = job
             if not running:
                 return
             finished, _ = wait(running, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
-                job, rows = running.pop(future), result_of(future, resumable=self.saves)
+                job, rows = running.pop(future), get_job_result(future, resumable=self.saves)
                 if self.saves:
                     self._journal.add(rows)
                 self.rows += rows
@@ -258,60 +268,60 @@ class Sweep:
                 if on_rows is not None:
                     on_rows(rows)
                 if remote and self.saves:
-                    self._keep_failures(job, rows)
+                    self._save_failure_bundles(job, rows)
 
-    def _keep_failures(self, job: Job, rows: Sequence[Row]) -> None:
-        """Save the bundles of failed runs, which a worker on the same machine does itself."""
+    def _save_failure_bundles(self, job: Job, rows: Sequence[Row]) -> None:
+        """Save the bundles of runs that failed on a remote worker. Local workers save their own."""
         failed = [row for row in rows if row["verdict"] not in ("pass", BUG)]
         folder = self.folder / "failures"
         for row in failed:
             if not folder.is_dir() or len(list(folder.iterdir())) < FAILURES_KEPT:
                 save_bundle(job, row["seed"], folder)
 
-    def _jobs(self, workers: int, remote: bool) -> Iterator[Job]:
+    def _list_remaining_jobs(self, workers: int, remote: bool) -> Iterator[Job]:
         done = {(row["cell"], row["seed"]) for row in self.rows}
-        for job in self.plan.jobs(workers, done):
+        for job in self.plan.build_jobs(workers, done):
             keeps = self.saves and not remote and self.not_passed < FAILURES_KEPT
             yield replace(job, failures=str(self.folder / "failures")) if keeps else job
 
-    def summary(self) -> list[CellSummary]:
+    def summarize_cells(self) -> list[CellSummary]:
         """Return the results so far, one summary per cell."""
         return summarise(self.plan.cells, self.rows, self.plan.measures)
 
-    def guesses(self) -> list[str]:
-        """Return the guesses that can bear on the verdict of any run so far."""
-        return guesses_of(self.table())
+    def list_assumptions(self) -> list[str]:
+        """Return the assumptions that may affect the verdict of any finished run."""
+        return collect_assumptions(self.build_table())
 
     def write(self) -> list[Path]:
-        """Write the tables, sorted by cell and seed, and return their paths; none on a failure."""
+        """Write the result tables and return their paths, or an empty list if none were written."""
         if self.saves:
-            with ByProduct("the sweep's tables"):
+            with OptionalOutput("the sweep's tables"):
                 return self._write_tables()
         return []
 
     def _write_tables(self) -> list[Path]:
-        table = self.table()
+        table = self.build_table()
         runs, summary = self.folder / "runs.csv", self.folder / "summary.csv"
-        write_csv(runs, self._columns(), table)
-        rows = summary_rows(self.summary())
+        write_csv(runs, self._list_columns(), table)
+        rows = build_summary_rows(self.summarize_cells())
         write_csv(summary, list(rows[0]) if rows else ["runs"], rows)
-        write_file(self.folder / "scenario.lock.yaml", lock(self.plan.scenario))
+        write_file(self.folder / "scenario.lock.yaml", format_locked_scenario(self.plan.scenario))
         written = [runs, summary]
         parquet = self._write_parquet(table)
         return [*written, parquet] if parquet else written
 
-    def table(self) -> list[dict[str, Any]]:
+    def build_table(self) -> list[dict[str, Any]]:
         """Return all runs with their grid values, sorted by cell and seed."""
-        return self.plan.table(self.rows)
+        return self.plan.build_table(self.rows)
 
-    def _columns(self) -> list[str]:
-        measured = [*self._timed_columns(), *self._partial_columns()]
+    def _list_columns(self) -> list[str]:
+        measured = [*self._list_measure_columns(), *self._list_partial_flag_columns()]
         return ["cell", *self.plan.paths, *COLUMNS[1:3], *measured, *COLUMNS[3:]]
 
-    def _timed_columns(self) -> list[str]:
+    def _list_measure_columns(self) -> list[str]:
         return [column for name in self.plan.measures for column in (name, f"{name}.waited")]
 
-    def _partial_columns(self) -> list[str]:
+    def _list_partial_flag_columns(self) -> list[str]:
         return [f"{name}.partial" for name in self.plan.measures]
 
     def _write_parquet(self, table: list[dict[str, Any]]) -> Path | None:
@@ -322,19 +332,19 @@ class Sweep:
         except ImportError:
             return None
         path = self.folder / "runs.parquet"
-        columns = {name: [row.get(name) for row in table] for name in self._columns()}
+        columns = {name: [row.get(name) for row in table] for name in self._list_columns()}
         # these columns may be empty, and must still have the same type in every sweep
         types = {"error": arrow.string(), "extended_until": arrow.float64()}
-        types |= dict.fromkeys(self._timed_columns(), arrow.float64())
-        types |= dict.fromkeys(self._partial_columns(), arrow.bool_())
+        types |= dict.fromkeys(self._list_measure_columns(), arrow.float64())
+        types |= dict.fromkeys(self._list_partial_flag_columns(), arrow.bool_())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
-        with replacing(path) as file:
+        with replace_atomically(path) as file:
             parquet.write_table(arrow.table(arrays), file)
         return path
 
 
 class CellSummary(Value, frozen=True):
-    """One cell: the number of runs by verdict, and a sample of each measure."""
+    """The summary of one cell: the number of runs by verdict, and a sample of each measure."""
 
     cell: Cell
     verdicts: dict[str, int]
@@ -347,13 +357,13 @@ class CellSummary(Value, frozen=True):
 
     @property
     def passed(self) -> int:
-        """The number of runs in which everything held."""
+        """The number of runs that passed."""
         return self.verdicts.get("pass", 0)
 
     @property
     def interval(self) -> tuple[float, float]:
-        """The 95 % interval of the share of passed runs."""
-        return share_interval(self.passed, self.runs)
+        """The 95 % confidence interval of the pass rate."""
+        return compute_wilson_interval(self.passed, self.runs)
 
 
 def summarise(
@@ -366,24 +376,29 @@ def summarise(
     return [
         CellSummary(
             cells[number],
-            dict(sorted(Counter(row["verdict"] for row in found).items())),
-            {name: sample(found, name) for name in measures},
+            dict(sorted(Counter(row["verdict"] for row in cell_rows).items())),
+            {name: sample(cell_rows, name) for name in measures},
         )
-        for number, found in sorted(by_cell.items())
+        for number, cell_rows in sorted(by_cell.items())
     ]
 
 
-def guesses_of(rows: Iterable[Row]) -> list[str]:
-    """Return the guesses of these runs, each once."""
-    return list(dict.fromkeys(guess for row in rows for guess in row.get("guesses", ())))
+def collect_assumptions(rows: Iterable[Row]) -> list[str]:
+    """Return the distinct assumptions that the given runs made."""
+    return list(
+        dict.fromkeys(assumption for row in rows for assumption in row.get("assumptions", ()))
+    )
 
 
 def sample(rows: Sequence[Row], name: str) -> Sample:
-    """Return a measure's values over these runs, with censored ones marked."""
+    """Collect the values of a metric from result rows into a statistical sample.
+
+    Runs that ended before the measured event are recorded as censored.
+    """
     reached = [row[name] for row in rows if row.get(name) is not None]
     censored = [row.get(f"{name}.waited") for row in rows if row.get(name) is None]
-    waited = [float(one) for one in censored if one is not None]
-    # rows that were read from runs.csv have texts
+    waited = [float(bound) for bound in censored if bound is not None]
+    # rows that were read from runs.csv contain strings
     complete = [row for row in rows if row.get(f"{name}.partial") not in (True, "True")]
     unmeasured = sum(
         row.get(name) is None and row.get(f"{name}.waited") is None and row["verdict"] != BUG
@@ -392,9 +407,8 @@ def sample(rows: Sequence[Row], name: str) -> Sample:
     return Sample(tuple(map(float, reached)), tuple(waited), len(rows) - len(complete), unmeasured)
 
 
-def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
-    """Return the summary as a flat table: grid values, counts, interval, quantiles of each
-    measure."""
+def build_summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
+    """Return the summary as a flat table of grid values, counts, pass rates and quantiles."""
     table = []
     for summary in summaries:
         low, high = summary.interval
@@ -406,11 +420,11 @@ def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
             "share_low": round(low, 4),
             "share_high": round(high, 4),
         }
-        for name, found in summary.samples.items():
-            row[f"{name}.censored"] = len(found.waited)
-            row[f"{name}.partial"] = found.partial
-            row[f"{name}.unmeasured"] = found.unmeasured
-            for column, value in found.quantile_columns((50, 90, 99)).items():
+        for name, values in summary.samples.items():
+            row[f"{name}.censored"] = len(values.waited)
+            row[f"{name}.partial"] = values.partial
+            row[f"{name}.unmeasured"] = values.unmeasured
+            for column, value in values.quantile_columns((50, 90, 99)).items():
                 row[f"{name}.{column}"] = value
         table.append(row)
     return table

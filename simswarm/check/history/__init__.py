@@ -1,13 +1,12 @@
-"""Checks whether a history of client operations is linearizable.
+"""Linearizability checker for histories of client operations on key-value registers.
 
-Reading order: `model` (operations, and their effect on a register), `partition` (splits a history
-by key), `search` (looks for a valid order), `window` (the shortest part without one), `checking`
-(the verdict on a whole history), `reading` (NDJSON) and `picture` (text). The package accepts any
-history, not only those of simswarm.
+The checker accepts the history of any store, not only histories that simswarm recorded. Call
+`check` with a list of `Operation` objects, or run `python -m simswarm.check.history FILE`.
 
-    from simswarm.check.history import check, Register, Operation
-    verdict = check(operations, Register())
-    python -m simswarm.check.history FILE
+Suggested reading order: `model` (operations and their effect on a register), `partition` (splits a
+history by key), `search` (searches for a valid order), `window` (finds the shortest failing part),
+`checking` (the verdict for a complete history), `reading` (parses NDJSON) and `picture` (formats a
+failure as text).
 """
 
 from simswarm.check.history.checking import Verdict, check

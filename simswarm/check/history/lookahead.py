@@ -1,27 +1,27 @@
-"""Prunes the search for a linearization: leaves out operations that can't help, and rejects steps
-that would make a later operation impossible.
+"""Pruning rules that speed up the search for a linearization.
 
-An operation is *open* until the search lets it take effect. It is *indeterminate* if its outcome is
-unknown: it may take effect at any time after its start, or never. Two rules keep indeterminate
+The rules skip useless operations, and reject steps that would make a later operation impossible.
+
+An operation is *pending* until the search lets it take effect. It is *indeterminate* if its outcome
+is unknown: it may take effect at any time after its start, or never. Two rules keep indeterminate
 operations from multiplying the number of states to search:
 
-- Of several equal operations, the one that started first is used first. The used ones are then a
-  set of bits. If two states differ only in that set, the one that has used a subset is better.
+- Of several equal operations, the one that started first is used first. The used operations are
+  stored as a bit set. If two states differ only in that set, the state with the subset dominates.
 - An operation is used only if another one needs its result now: the next operation, or another
   indeterminate one whose result is needed. If no operation reads a value before the next write, the
   write of that value can be left out.
 
 If the history contains appends, or a compare-and-set that must fail, any value may be useful.
 
-For steps that would make a later operation impossible, there are three kinds
-of histories:
+The detection of steps that would make a later operation impossible depends on the history:
 
-- Without appends (`Sources`): if an operation that must still take effect needs the value 3, and no
-  write of 3 is left, nothing may change the value before it. This removes nearly all branches if
-  clients write distinct values, as most test clients do. With few values, it costs a look at the
-  last write of each.
-- With appends only (`Growth`): the value never gets shorter, so it must be a prefix of every later
-  read.
+- Without appends (`LostValuePruning`): if an operation that is still pending needs the value 3,
+  and no write of 3 is left, nothing may change the value before it. This removes nearly all
+  branches if clients write distinct values, as most test clients do. With few values, it costs one
+  lookup of the last write of each value.
+- With appends only (`PrefixPruning`): the value never gets shorter, so it must be a prefix of
+  every later read.
 - With appends and also writes or compare-and-sets: no pruning, as a value may come from either.
 """
 
@@ -32,29 +32,38 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from simswarm.check.history.model import Append, Read
-from simswarm.check.history.partition import NEVER, Placed
+from simswarm.check.history.partition import NEVER, RankedOperation
 from simswarm.check.history.transitions import ANY, NO_VALUE, Transitions
 
 Node: TypeAlias = tuple[int, int, int, int]
-"""A state of the search: the number of completed operations at the low end, a bit set of those
-completed above it, the number of the value, and a bit set of the indeterminate operations used."""
+"""A search state, as four integers.
+
+They are the length of the prefix of completed operations, a bit set of the completed operations
+after that prefix, the id of the register's value, and a bit set of the indeterminate operations
+that were used.
+"""
 
 
-def appends(transitions: Transitions) -> bool:
-    """Return True if the history contains appends, so that a value need not come from one write."""
+def has_appends(transitions: Transitions) -> bool:
+    """Return True if the history contains any append operation."""
     return any(isinstance(action, Append) for action in transitions.actions)
 
 
 class IndeterminateOperations:
-    """The indeterminate operations of one search, in groups of equal ones."""
+    """Operations whose outcome is unknown (such as timed-out writes), grouped by their effect."""
 
-    def __init__(self, transitions: Transitions, indeterminate: Sequence[Placed]) -> None:
-        """`indeterminate` is sorted by start. `transitions` already knows the other operations."""
+    def __init__(self, transitions: Transitions, indeterminate: Sequence[RankedOperation]) -> None:
+        """Group the operations in `indeterminate`, which must be sorted by start time.
+
+        The actions of all other operations must already be registered in `transitions`.
+        """
         by_kind: dict[int, list[int]] = {}
         for operation in indeterminate:
-            by_kind.setdefault(transitions.kind(operation.action), []).append(operation.start)
+            by_kind.setdefault(transitions.intern_action(operation.action), []).append(
+                operation.start
+            )
         self.kinds = list(by_kind)
-        """The number of each group's action in `transitions`."""
+        """The id of each group's action in `transitions`."""
         self._starts = list(by_kind.values())
         self._first_bits: list[int] = []
         self._masks: list[int] = []
@@ -63,46 +72,55 @@ class IndeterminateOperations:
             self._first_bits.append(bits)
             self._masks.append((1 << len(starts)) - 1)
             bits += len(starts)
-        self._appends = appends(transitions)
-        self._from = [transitions.needs(kind) for kind in self.kinds]
-        self._into: dict[int, list[int]] = {}
+        self._has_appends = has_appends(transitions)
+        self._needed_values = [transitions.get_required_value(kind) for kind in self.kinds]
+        self._producers: dict[int, list[int]] = {}
         """Value → the groups that produce it."""
         for group, kind in enumerate(self.kinds):
-            self._into.setdefault(transitions.produces(kind), []).append(group)
+            self._producers.setdefault(transitions.get_written_value(kind), []).append(group)
 
-    def next(self, group: int, used: int, before: int) -> int:
-        """Return the bit of the group's first unused operation that started early enough, or 0."""
+    def find_next_unused(self, group: int, used_bits: int, frontier: int) -> int:
+        """Find the first operation of a group that the search has not linearized yet.
+
+        Return the operation's bit in the bit set `used_bits`, or 0 if the group has no unused
+        operation that starts before the position `frontier`.
+        """
         starts, first = self._starts[group], self._first_bits[group]
-        count = (used >> first & self._masks[group]).bit_length()
-        if count < len(starts) and starts[count] < before:
+        count = (used_bits >> first & self._masks[group]).bit_length()
+        if count < len(starts) and starts[count] < frontier:
             return 1 << (first + count)
         return 0
 
-    def can_produce(self, value: int, used: int) -> bool:
-        """Return True if an unused operation can produce this value."""
-        return any(self.next(group, used, NEVER) for group in self._into.get(value, ()))
+    def can_write_value(self, value: int, used_bits: int) -> bool:
+        """Return True if an indeterminate operation that is not yet linearized writes `value`."""
+        return any(
+            self.find_next_unused(group, used_bits, NEVER)
+            for group in self._producers.get(value, ())
+        )
 
-    def worth_trying(self, needed: Iterable[int], value: int) -> list[int]:
-        """Return the groups whose result is needed, given the present value."""
-        wanted = {need: None for need in needed if need != NO_VALUE}
-        if self._appends or ANY in wanted:
+    def find_useful_groups(self, required_values: Iterable[int], current_value: int) -> list[int]:
+        """Return the operation groups that can change the register towards a required value."""
+        wanted = {need: None for need in required_values if need != NO_VALUE}
+        if self._has_appends or ANY in wanted:
             return list(range(len(self.kinds)))
-        found: list[int] = []
+        useful_groups: list[int] = []
         todo = list(wanted)
         while todo:
-            for group in self._into.get(todo.pop(), ()):
-                source = self._from[group]
-                if source in (NO_VALUE, value):
-                    found.append(group)
+            for group in self._producers.get(todo.pop(), ()):
+                source = self._needed_values[group]
+                if source in (NO_VALUE, current_value):
+                    useful_groups.append(group)
                 elif source not in wanted:
                     wanted[source] = None
                     todo.append(source)
-        return found
+        return useful_groups
 
 
-class Sources:
-    """The operations that produce and need each value, by their positions in the order of
-    starts."""
+class LostValuePruning:
+    """Pruning rule that rejects overwriting a value which a later operation must still read.
+
+    It indexes the operations that produce and need each value, by their position in start order.
+    """
 
     def __init__(
         self,
@@ -110,32 +128,34 @@ class Sources:
         groups: Sequence[int],
         indeterminate: IndeterminateOperations,
     ) -> None:
-        """Index `groups`: per operation, twice its action's number, plus 1 if it is optional."""
+        """Index the operations by the values that they produce and need.
+
+        Each element of `groups` encodes an operation as `action_id << 1 | is_optional`.
+        """
         self._producers: dict[int, list[int]] = {}
         self._consumers: dict[int, list[int]] = {}
         self._indeterminate = indeterminate
-        produces = [transitions.produces(kind) for kind in range(len(transitions.actions))]
-        needs = [transitions.needs(kind) for kind in range(len(transitions.actions))]
+        produces = [transitions.get_written_value(kind) for kind in range(len(transitions.actions))]
+        needs = [transitions.get_required_value(kind) for kind in range(len(transitions.actions))]
         for index, group in enumerate(groups):
             self._producers.setdefault(produces[group >> 1], []).append(index)
             if not group & 1:
                 self._consumers.setdefault(needs[group >> 1], []).append(index)
 
-    def is_lost(self, before: int, node: Node) -> bool:
-        """Return True if an open operation needs the previous value and no open operation produces
-        it."""
+    def is_dead_end(self, previous_value: int, node: Node) -> bool:
+        """Return True if a pending operation must read `previous_value`, but none can write it."""
         low, bits, _, used = node
-        consumers = self._consumers.get(before)
-        if consumers is None or not _is_open(consumers, low, bits):
+        consumers = self._consumers.get(previous_value)
+        if consumers is None or not _has_pending_operation(consumers, low, bits):
             return False
-        producers = self._producers.get(before, ())
-        return not _is_open(producers, low, bits) and not self._indeterminate.can_produce(
-            before, used
-        )
+        producers = self._producers.get(previous_value, ())
+        return not _has_pending_operation(
+            producers, low, bits
+        ) and not self._indeterminate.can_write_value(previous_value, used)
 
 
-class Growth:
-    """The values that later reads saw, for a value that only grows."""
+class PrefixPruning:
+    """Pruning rule for append-only histories: the value must be a prefix of every later read."""
 
     def __init__(self, transitions: Transitions, groups: Sequence[int]) -> None:
         reads = [
@@ -145,35 +165,34 @@ class Growth:
         ]
         self._transitions = transitions
         self._reads = reads
-        self._seen = [transitions.needs(groups[index] >> 1) for index in reads]
+        self._read_values = [transitions.get_required_value(groups[index] >> 1) for index in reads]
 
-    def is_lost(self, before: int, node: Node) -> bool:
-        """Return True if the next open read saw something that doesn't begin with the present
-        value."""
+    def is_dead_end(self, previous_value: int, node: Node) -> bool:
+        """Return True if the current value is not a prefix of the next pending read's result."""
         low, bits, value, _ = node
-        for place in range(bisect_left(self._reads, low), len(self._reads)):
-            if not bits >> (self._reads[place] - low) & 1:
-                return not self._transitions.is_prefix(value, self._seen[place])
+        for position in range(bisect_left(self._reads, low), len(self._reads)):
+            if not bits >> (self._reads[position] - low) & 1:
+                return not self._transitions.is_prefix(value, self._read_values[position])
         return False
 
 
-def look_ahead(
+def choose_pruning_rule(
     transitions: Transitions, groups: Sequence[int], indeterminate: IndeterminateOperations
-) -> Sources | Growth | None:
-    """Return the pruning rule that suits these actions, if there is one."""
+) -> LostValuePruning | PrefixPruning | None:
+    """Return the pruning rule that applies to these actions, or None if neither applies."""
     actions = transitions.actions
-    if not appends(transitions):
-        return Sources(transitions, groups, indeterminate)
+    if not has_appends(transitions):
+        return LostValuePruning(transitions, groups, indeterminate)
     if all(isinstance(action, Append | Read) for action in actions):
-        return Growth(transitions, groups)
+        return PrefixPruning(transitions, groups)
     return None
 
 
-def _is_open(places: Sequence[int], low: int, bits: int) -> bool:
-    """Return True if one of these operations is open. Late ones are checked first."""
-    for index in reversed(places):
-        if index < low:
+def _has_pending_operation(indexes: Sequence[int], prefix_length: int, completed_bits: int) -> bool:
+    """Return True if any of the operations at `indexes` is not linearized yet."""
+    for index in reversed(indexes):
+        if index < prefix_length:
             return False
-        if not bits >> (index - low) & 1:
+        if not completed_bits >> (index - prefix_length) & 1:
             return True
     return False

@@ -1,13 +1,13 @@
 """Splits a history by key and orders its operations for the search.
 
-A history is linearizable if and only if the history of each key is (locality). So each key is
+A history is linearizable if and only if the history of each key is (locality). Each key is thus
 searched separately, and the costs add up instead of multiplying.
 
 Only the order of times matters, so they are replaced by positions: 0, 1, 2 … over all starts and
 ends of the key. If a start and an end coincide, the start comes first: such operations overlap and
 may take effect in either order.
 
-Without appends, all values that no operation has seen are merged into one. That makes more
+Without appends, all values that no operation observes are merged into one. That makes more
 operations equal, and the search smaller.
 
 Source: M. Herlihy, J. Wing: Linearizability (1990), locality; A. Horn, D. Kroening: Faster
@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 
 from simswarm.check.history.model import (
-    DEPTH,
+    MAX_DEPTH,
     OTHER,
     Action,
     Append,
@@ -31,138 +31,138 @@ from simswarm.check.history.model import (
     Register,
     Swap,
     Write,
-    empty_of,
+    find_validation_error,
     freeze,
     freeze_or_empty,
-    mistake,
-    too_deep,
+    infer_empty_value,
+    is_nested_too_deeply,
 )
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import Value
 
 NEVER = 1 << 62
-"""A position after all others."""
+"""A position that is later than every start and end."""
 
 
-class Placed(Value, frozen=True):
-    """An operation on a key: its action, and the positions of its start and end."""
+class RankedOperation(Value, frozen=True):
+    """An operation whose start and end times are replaced by their ranks among all timestamps."""
 
     number: int
-    """Its position in the history, from 0."""
+    """The zero-based index of the operation in the history."""
     action: Action
     start: int
     end: int | None
-    """None: the outcome is unknown."""
+    """The position of the operation's end, or None if its outcome is unknown."""
 
 
-def end_of(placed: Placed) -> int:
-    """Return the end of an operation with a known outcome."""
-    assert placed.end is not None
-    return placed.end
+def get_end_rank(operation: RankedOperation) -> int:
+    """Return the rank of a completed operation's end time among all timestamps."""
+    assert operation.end is not None
+    return operation.end
 
 
 class Timeline:
-    """All operations on one key."""
+    """The history of a single key: its operations, sorted by start time."""
 
     def __init__(
-        self, key: object, register: Register, initial: Frozen, placed: Sequence[Placed]
+        self, key: object, register: Register, initial: Frozen, ranked: Sequence[RankedOperation]
     ) -> None:
         self.key = key
         self.register = register
         self.initial = initial
-        self.size = len(placed)
-        self.ended = [operation for operation in placed if operation.end is not None]
+        self.size = len(ranked)
+        self.completed = [operation for operation in ranked if operation.end is not None]
         """Operations with a known outcome, sorted by start."""
-        self.open = [operation for operation in placed if operation.end is None]
-        """Operations with an unknown outcome, sorted by start. Reads are left out, as they have no
-        effect."""
-        self.reach = list(accumulate(map(end_of, self.ended), max))
-        """For each of `ended`: the last end of this operation and all before it."""
-        self.written = _written(placed)
-        """Value → position from which it may be present; sorted by position. Results of appends are
-        not included."""
-        appends = (operation.start for operation in placed if isinstance(operation.action, Append))
-        self.appended = min(appends, default=NEVER)
+        self.open = [operation for operation in ranked if operation.end is None]
+        """Writes, appends and compare-and-sets with an unknown outcome, sorted by start."""
+        self.max_ends = list(accumulate(map(get_end_rank, self.completed), max))
+        """For each operation in `completed`, the latest end among it and all earlier operations."""
+        self.first_writes = _find_first_writes(ranked)
+        """Value → start position of the first write or cas that produces it, in ascending order."""
+        appends = (operation.start for operation in ranked if isinstance(operation.action, Append))
+        self.first_append = min(appends, default=NEVER)
         """Position at which the first append starts."""
 
 
-def timelines(operations: Sequence[Operation], register: Register) -> list[Timeline]:
+def split_by_key(operations: Sequence[Operation], register: Register) -> list[Timeline]:
     """Return the history of each key, in the order in which the keys appear."""
-    if too_deep(register.initial):
-        raise InvalidSpec(f"the initial value is nested too deeply ({DEPTH} levels at most)")
+    if is_nested_too_deeply(register.initial):
+        raise InvalidSpec(f"the initial value is nested too deeply (at most {MAX_DEPTH} levels)")
     by_key: dict[Frozen, list[int]] = {}
     for number, operation in enumerate(operations):
-        wrong = mistake(operation)
-        if wrong is not None:
-            raise InvalidSpec(f"operation {number}: {wrong.message} ({wrong.hint})")
+        problem = find_validation_error(operation)
+        if problem is not None:
+            raise InvalidSpec(f"operation {number}: {problem.message} ({problem.hint})")
         by_key.setdefault(freeze(operation.key), []).append(number)
-    default = empty_of(operations)
-    return [_timeline(operations, numbers, register, default) for numbers in by_key.values()]
+    default = infer_empty_value(operations)
+    return [_build_timeline(operations, numbers, register, default) for numbers in by_key.values()]
 
 
-def _timeline(
+def _build_timeline(
     operations: Sequence[Operation], numbers: list[int], register: Register, default: Frozen
 ) -> Timeline:
-    own = [operations[number] for number in numbers]
-    empty = empty_of(own)
+    key_operations = [operations[number] for number in numbers]
+    empty = infer_empty_value(key_operations)
     if empty is None:
         # other keys have appends and this one has none: use the same empty value
         empty = default
     initial = freeze_or_empty(register.initial, empty)
-    actions = [register.action(operation, empty) for operation in own]
+    actions = [register.action(operation, empty) for operation in key_operations]
     if not any(isinstance(action, Append) for action in actions):
         actions = _merge_unread_values(actions)
-    return Timeline(own[0].key, register, initial, _place(own, numbers, actions))
+    return Timeline(
+        key_operations[0].key, register, initial, _rank_operations(key_operations, numbers, actions)
+    )
 
 
-def _place(
-    own: Sequence[Operation], numbers: Sequence[int], actions: Sequence[Action | None]
-) -> list[Placed]:
+def _rank_operations(
+    key_operations: Sequence[Operation], numbers: Sequence[int], actions: Sequence[Action | None]
+) -> list[RankedOperation]:
     events: list[tuple[float, int, int]] = []
-    for place, operation in enumerate(own):
-        events.append((operation.start, 0, place))
+    for index, operation in enumerate(key_operations):
+        events.append((operation.start, 0, index))
         if operation.end is not None:
-            events.append((operation.end, 1, place))
+            events.append((operation.end, 1, index))
     events.sort()
-    starts, ends = [0] * len(own), [0] * len(own)
+    starts, ends = [0] * len(key_operations), [0] * len(key_operations)
     order: list[int] = []
-    for position, (_, is_end, place) in enumerate(events):
+    for position, (_, is_end, index) in enumerate(events):
         if is_end:
-            ends[place] = position
+            ends[index] = position
         else:
-            starts[place] = position
-            order.append(place)
-    placed: list[Placed] = []
-    for place in order:
-        action = actions[place]
+            starts[index] = position
+            order.append(index)
+    ranked: list[RankedOperation] = []
+    for index in order:
+        action = actions[index]
         if action is not None:
-            end = None if own[place].end is None else ends[place]
-            placed.append(Placed(numbers[place], action, starts[place], end))
-    return placed
+            end = None if key_operations[index].end is None else ends[index]
+            ranked.append(RankedOperation(numbers[index], action, starts[index], end))
+    return ranked
 
 
 def _merge_unread_values(actions: Sequence[Action | None]) -> list[Action | None]:
-    seen: set[Frozen] = set()
+    observed: set[Frozen] = set()
     for action in actions:
         match action:
             case Read(value=value) | Swap(old=value) | FailedSwap(old=value):
-                seen.add(value)
-    plain: list[Action | None] = []
+                observed.add(value)
+    merged: list[Action | None] = []
     for action in actions:
         match action:
-            case Write(value=value) if value not in seen:
-                plain.append(Write(OTHER))
-            case Swap(old=old, new=new) if new not in seen:
-                plain.append(Swap(old, OTHER))
+            case Write(value=value) if value not in observed:
+                merged.append(Write(OTHER))
+            case Swap(old=old, new=new) if new not in observed:
+                merged.append(Swap(old, OTHER))
             case _:
-                plain.append(action)
-    return plain
+                merged.append(action)
+    return merged
 
 
-def _written(placed: Sequence[Placed]) -> dict[Frozen, int]:
-    written: dict[Frozen, int] = {}
-    for operation in placed:
+def _find_first_writes(operations: Sequence[RankedOperation]) -> dict[Frozen, int]:
+    first_writes: dict[Frozen, int] = {}
+    for operation in operations:
         match operation.action:
             case Write(value=value) | Swap(new=value):
-                written.setdefault(value, operation.start)
-    return written
+                first_writes.setdefault(value, operation.start)
+    return first_writes

@@ -1,12 +1,12 @@
-"""Shows a failing window as text: its operations and when they ran.
+"""Formats the operations that violate linearizability as a text timeline.
 
-    key "x": no order explains these 2 operations, from 3 to 9
+    key "x": no valid order for these 2 operations, from 3 to 9
       line 4  client 1  write 2 -> done    |------|
       line 7  client 2  read -> 1                    |---|
-    may take effect there or not, and do not help:
+    overlapping operations, which cannot make the order valid:
       line 2  client 3  write 5 -> ?     --------------------
 
-Positions count starts and ends, so the bars show the order of events, not their duration.
+The bars show the order of starts and ends, not their duration.
 """
 
 from __future__ import annotations
@@ -19,82 +19,85 @@ from simswarm.check.history.model import Json, Operation
 
 WIDTH = 40
 """Maximum width of the bars, in columns."""
-AROUND = 8
-"""Maximum number of operations listed around a window."""
-TEXT = 32
-"""Maximum number of characters shown of a value."""
+MAX_OVERLAPPING = 8
+"""Maximum number of overlapping operations listed below a window."""
+MAX_VALUE_LENGTH = 32
+"""Maximum length of a formatted value, in characters."""
 
 
 def describe(operation: Operation) -> str:
-    """Return an operation and its result: `cas 1 2 -> true`, `read -> ?`."""
-    known = operation.end is not None
+    """Format an operation and its result, such as `cas 1 2 -> true` or `read -> ?`."""
+    has_outcome = operation.end is not None
     match operation.op:
         case "read":
-            return f"read -> {shown(operation.output) if known else '?'}"
+            return f"read -> {format_value(operation.output) if has_outcome else '?'}"
         case "cas":
             old, new = operation.input
-            output = shown(operation.output) if known else "?"
-            return f"cas {shown(old)} {shown(new)} -> {output}"
+            output = format_value(operation.output) if has_outcome else "?"
+            return f"cas {format_value(old)} {format_value(new)} -> {output}"
         case _:
-            return f"{operation.op} {shown(operation.input)} -> {'done' if known else '?'}"
+            output = "done" if has_outcome else "?"
+            return f"{operation.op} {format_value(operation.input)} -> {output}"
 
 
-def picture(verdict: Verdict, lines: Sequence[int]) -> str:
-    """Return the lines to print below a verdict; `lines` gives each operation's line in the
-    file."""
+def format_failure(verdict: Verdict, lines: Sequence[int]) -> str:
+    """Return the text that shows a verdict's failing window, or "" if it has none.
+
+    `lines` contains the line number of each operation in the input file.
+    """
     window = verdict.window
     if window is None:
         return ""
     begin = min(operation.start for operation in window.operations)
     end = max(operation.end for operation in window.operations if operation.end is not None)
     count = len(window.operations)
-    these = "this operation" if count == 1 else f"these {count} operations"
-    text = [f"key {shown(window.key)}: no order explains {these}, from {begin} to {end}"]
-    around, left_out = window.around, 0
-    if len(around) > AROUND:
-        left_out = len(around) - AROUND
-        around = around[-AROUND:]
-    numbers = (*window.numbers, *window.around_numbers[left_out:])
-    rows = _rows((*window.operations, *around), [lines[number] for number in numbers])
+    subject = "this operation" if count == 1 else f"these {count} operations"
+    text = [f"key {format_value(window.key)}: no valid order for {subject}, from {begin} to {end}"]
+    around, omitted = window.around, 0
+    if len(around) > MAX_OVERLAPPING:
+        omitted = len(around) - MAX_OVERLAPPING
+        around = around[-MAX_OVERLAPPING:]
+    numbers = (*window.numbers, *window.around_numbers[omitted:])
+    rows = _format_operation_rows(
+        (*window.operations, *around), [lines[number] for number in numbers]
+    )
     text += rows[:count]
     if around:
-        text.append("may take effect there or not, and do not help:")
+        text.append("overlapping operations, which cannot make the order valid:")
         text += rows[count:]
-    if left_out:
-        text.append(f"  and {left_out} that started earlier")
-    text += _remarks(verdict, window)
+    if omitted:
+        text.append(f"  and {omitted} more that started earlier")
+    text += _format_search_notes(verdict, window)
     return "\n".join(text)
 
 
-def _remarks(verdict: Verdict, window: Window) -> list[str]:
-    where = (
-        "the initial value" if window.from_beginning else "every value an earlier start could leave"
-    )
-    subject = "It fails" if len(window.operations) == 1 else "They fail"
-    remarks = [f"{subject} from {where}."]
+def _format_search_notes(verdict: Verdict, window: Window) -> list[str]:
+    if window.from_beginning:
+        remarks = ["Checked starting from the initial value."]
+    else:
+        remarks = ["Checked starting from every value that earlier operations could have left."]
     if not window.shortest:
-        remarks.append("There may be a shorter window: the search reached its limit.")
+        remarks.append("The search reached its limit, so a shorter window may exist.")
     if verdict.undecided:
-        keys = ", ".join(shown(key) for key in verdict.undecided)
-        remarks.append(f"Undecided, as the search reached its limit: key {keys}.")
+        keys = ", ".join(format_value(key) for key in verdict.undecided)
+        remarks.append(f"The search reached its step limit without a result for key {keys}.")
     return remarks
 
 
-def _rows(operations: Sequence[Operation], lines: Sequence[int]) -> list[str]:
+def _format_operation_rows(operations: Sequence[Operation], lines: Sequence[int]) -> list[str]:
     cells = [
-        (f"line {line}", f"client {shown(operation.client)}", describe(operation))
+        (f"line {line}", f"client {format_value(operation.client)}", describe(operation))
         for line, operation in zip(lines, operations, strict=True)
     ]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     return [
         "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + bar
-        for row, bar in zip(cells, _bars(operations), strict=True)
+        for row, bar in zip(cells, _draw_timeline_bars(operations), strict=True)
     ]
 
 
-def _bars(operations: Sequence[Operation]) -> list[str]:
-    """Draw one bar per operation. Columns are the distinct starts and ends, scaled down to
-    `WIDTH`."""
+def _draw_timeline_bars(operations: Sequence[Operation]) -> list[str]:
+    """Draw one bar per operation, with a column per distinct time, scaled to fit `WIDTH`."""
     moments = sorted(
         {operation.start for operation in operations}
         | {operation.end for operation in operations if operation.end is not None}
@@ -114,12 +117,12 @@ def _bars(operations: Sequence[Operation]) -> list[str]:
     return bars
 
 
-def shown(value: Json) -> str:
-    """Return a value as JSON, with the middle of a long one left out."""
+def format_value(value: Json) -> str:
+    """Format a value as JSON, eliding the middle if it is too long."""
     text = json.dumps(value, ensure_ascii=False)
     # JSON allows half a surrogate pair, but terminals can't show it
     text = text.encode("utf-8", "backslashreplace").decode()
-    if len(text) <= TEXT:
+    if len(text) <= MAX_VALUE_LENGTH:
         return text
-    half = TEXT // 2 - 2
+    half = MAX_VALUE_LENGTH // 2 - 2
     return f"{text[:half]} ... {text[-half:]}"

@@ -1,9 +1,9 @@
-"""Searches for an order of one key's operations that explains all results, within a limit of steps.
+"""Depth-first search for a linearization of the operations on one key, within a step limit.
 
-A node of the search is the set of operations that have taken effect, and the present value. An
-operation can be next if it started before the *frontier*, the first end among the open operations:
-the operation that ends there must take effect before it. Nodes are values on a stack, so the search
-needs no recursion, undoes nothing, and can be paused and resumed.
+A node of the search is the set of operations that have taken effect, and the current value. An
+operation can be next if it started before the *frontier*, the earliest end of any pending
+operation: the operation that ends there must take effect first. Nodes are values on a stack, so the
+search needs no recursion, undoes nothing, and can be paused and resumed.
 
        started before the frontier: one of these is next
              ╭────────┴────────╮
@@ -16,8 +16,8 @@ Five rules keep the search small:
 1. A node is visited once. Completed operations are bits of an integer. The run of completed ones at
    the low end is shifted out and counted, so the size of a node depends on how many operations
    overlap, not on the length of the history.
-2. An operation that never changes the value takes effect as soon as it fits: in any valid order it
-   can be moved forward to this place. This doesn't hold for a write of the present value, which may
+2. An operation that never changes the value takes effect as soon as it can: in any valid order it
+   can be moved forward to this place. This doesn't hold for a write of the current value, which may
    be needed later to restore it.
 3. Of several equal operations, only the one that ends first is tried: in any valid order it can
    change places with the others.
@@ -31,7 +31,7 @@ Invariants
   I3  The operations that end before `furthest` have a valid order, whatever the result is.
 
 Source: J. Wing, C. Gong: Testing and verifying concurrent objects (1993); G. Lowe: Testing for
-linearizability (2017), for remembering visited nodes. Rules 2 to 5 rest on the reasons given here.
+linearizability (2017), for remembering visited nodes. Rules 2 to 5 are justified above.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum
 
-from simswarm.check.history.lookahead import IndeterminateOperations, Node, look_ahead
-from simswarm.check.history.model import Frozen, Register, changes
-from simswarm.check.history.partition import NEVER, Placed, end_of
+from simswarm.check.history.lookahead import IndeterminateOperations, Node, choose_pruning_rule
+from simswarm.check.history.model import Frozen, Register, can_change_value
+from simswarm.check.history.partition import NEVER, RankedOperation, get_end_rank
 from simswarm.check.history.transitions import NO_VALUE, Transitions
 
 
 class SearchResult(Enum):
-    """The result of a search. UNDECIDED: it reached its limit of steps."""
+    """The result of a search. UNDECIDED means that the search reached its step limit."""
 
     LINEARIZABLE = "linearizable"
     NOT_LINEARIZABLE = "not linearizable"
@@ -54,69 +54,81 @@ class SearchResult(Enum):
 
 
 class Search:
-    """Searches for a valid order of these operations, starting from any of the given values.
+    """Depth-first search for a linearization of the operations on one key.
 
-    `finite` operations have an end, `indeterminate` ones have none; both are sorted by start. The
-    first `optional` of the finite ones need not take effect.
+    The register may start with any of `initial_values`. `completed_operations` have a known outcome
+    and `indeterminate` operations don't; both are sorted by start time. The first `optional_count`
+    completed operations may be left out of the linearization.
     """
 
     def __init__(
         self,
         register: Register,
-        roots: Sequence[Frozen],
-        finite: Sequence[Placed],
-        indeterminate: Sequence[Placed],
-        optional: int = 0,
+        initial_values: Sequence[Frozen],
+        completed_operations: Sequence[RankedOperation],
+        indeterminate: Sequence[RankedOperation],
+        optional_count: int = 0,
     ) -> None:
         transitions = self._transitions = Transitions(register)
-        self._starts = [operation.start for operation in finite]
-        self._ends = [end_of(operation) for operation in finite]
+        self._starts = [operation.start for operation in completed_operations]
+        self._ends = [get_end_rank(operation) for operation in completed_operations]
         self._groups = [
-            transitions.kind(operation.action) << 1 | (place < optional)
-            for place, operation in enumerate(finite)
+            transitions.intern_action(operation.action) << 1 | (place < optional_count)
+            for place, operation in enumerate(completed_operations)
         ]
-        """For each operation the number of its action, doubled, plus 1 if it need not happen."""
-        self._is_read_only = [not changes(action) for action in transitions.actions]
-        self._needs = [transitions.needs(kind) for kind in range(len(transitions.actions))]
+        """For each operation, `action_id << 1 | is_optional`."""
+        self._is_read_only = [not can_change_value(action) for action in transitions.actions]
+        self._needs = [
+            transitions.get_required_value(kind) for kind in range(len(transitions.actions))
+        ]
         self._indeterminate = IndeterminateOperations(transitions, indeterminate)
-        self._ahead = look_ahead(transitions, self._groups, self._indeterminate)
-        self._seen: dict[tuple[int, int, int], list[int]] = {}
-        self._stack: list[Node] = [(0, 0, transitions.number(root), 0) for root in reversed(roots)]
+        self._pruning = choose_pruning_rule(transitions, self._groups, self._indeterminate)
+        self._visited: dict[tuple[int, int, int], list[int]] = {}
+        self._stack: list[Node] = [
+            (0, 0, transitions.intern_value(root), 0) for root in reversed(initial_values)
+        ]
         self.steps = 0
         self.furthest = -1
-        """The last position at which the end of an open operation stopped the search."""
+        """The latest frontier that the search reached. Operations that end earlier can be ordered.
+        """
 
     def run(self, limit: int) -> SearchResult:
-        """Continue until the result is known, or until `limit` steps were made in total."""
+        """Run or resume the search until it has a result or has used `limit` steps in total."""
         stack = self._stack
         last = len(self._starts)
         while stack:
             if self.steps >= limit:
                 return SearchResult.UNDECIDED
             low, bits, value, used = stack.pop()
-            settled, frontier, candidates = self._candidates(low, bits, value)
+            settled, frontier, candidates = self._find_candidates(low, bits, value)
             bits |= settled
+            # Shift out the run of completed operations at the low end (rule 1).
             run = (~bits & (bits + 1)).bit_length() - 1
             low, bits = low + run, bits >> run
             if low == last:
                 return SearchResult.LINEARIZABLE
             if frontier > self.furthest:
                 self.furthest = frontier
-            if self._is_new(low, bits, value, used):
-                self._push_indeterminate(candidates, frontier, (low, bits, value, used))
-                self._push_finite(candidates, frontier, (low, bits, value, used))
+            if self._mark_visited(low, bits, value, used):
+                self._push_indeterminate_operations(candidates, frontier, (low, bits, value, used))
+                self._push_completed_operations(candidates, frontier, (low, bits, value, used))
         return SearchResult.NOT_LINEARIZABLE
 
-    def _candidates(self, low: int, bits: int, value: int) -> tuple[int, int, list[int]]:
-        """Return the operations that take effect at once (bits), the frontier, and the candidates
-        for the next step."""
+    def _find_candidates(
+        self, prefix_length: int, completed_bits: int, value: int
+    ) -> tuple[int, int, list[int]]:
+        """Return the operations that can take effect next.
+
+        The result consists of a bit set of the read-only operations that take effect immediately,
+        the frontier, and the indexes of the candidates for the next step.
+        """
         starts, ends, groups, last = self._starts, self._ends, self._groups, len(self._starts)
-        is_read_only, after = self._is_read_only, self._transitions.after
-        frontier, settled, known = NEVER, 0, bits
+        is_read_only, after = self._is_read_only, self._transitions.apply_action
+        frontier, settled, known = NEVER, 0, completed_bits
         first: dict[int, int] = {}
         while True:
-            bit = ~known & (known + 1)
-            index = low + bit.bit_length() - 1
+            bit = ~known & (known + 1)  # The lowest unset bit.
+            index = prefix_length + bit.bit_length() - 1
             if index >= last or starts[index] > frontier:
                 break
             known |= bit
@@ -131,46 +143,58 @@ class Search:
                 first[group] = index
         return settled, frontier, list(first.values())
 
-    def _push_finite(self, candidates: list[int], frontier: int, node: Node) -> None:
+    def _push_completed_operations(self, candidates: list[int], frontier: int, node: Node) -> None:
         low, bits, value, used = node
         ends = self._ends
-        # push the one that ends last first, so that the one that ends first is tried first
+        # Push in descending order of end, so that the operation that ends first is tried first.
         candidates.sort(key=ends.__getitem__, reverse=True)
         for index in candidates:
             group = self._groups[index]
             done = bits | 1 << (index - low)
-            after = self._transitions.after(group >> 1, value)
+            after = self._transitions.apply_action(group >> 1, value)
             if group & 1 and ends[index] == frontier:
                 self._stack.append((low, done, value, used))
             # an optional operation that changes nothing is kept for later
             if after != NO_VALUE and not (group & 1 and after == value):
-                self._push(value, (low, done, after, used))
+                self._push_unless_pruned(value, (low, done, after, used))
 
-    def _push_indeterminate(self, candidates: list[int], frontier: int, node: Node) -> None:
+    def _push_indeterminate_operations(
+        self, candidates: list[int], frontier: int, node: Node
+    ) -> None:
         indeterminate = self._indeterminate
         if not indeterminate.kinds:
             return
         low, bits, value, used = node
         needed = [self._needs[self._groups[index] >> 1] for index in candidates]
-        for place in indeterminate.worth_trying(needed, value):
+        for place in indeterminate.find_useful_groups(needed, value):
             self.steps += 1
-            bit = indeterminate.next(place, used, frontier)
+            bit = indeterminate.find_next_unused(place, used, frontier)
             if bit:
-                after = self._transitions.after(indeterminate.kinds[place], value)
+                after = self._transitions.apply_action(indeterminate.kinds[place], value)
                 if after not in (NO_VALUE, value):
-                    self._push(value, (low, bits, after, used | bit))
+                    self._push_unless_pruned(value, (low, bits, after, used | bit))
 
-    def _push(self, before: int, node: Node) -> None:
-        ahead = self._ahead
-        if ahead is None or node[2] == before or not ahead.is_lost(before, node):
+    def _push_unless_pruned(self, previous_value: int, node: Node) -> None:
+        pruning = self._pruning
+        if (
+            pruning is None
+            or node[2] == previous_value
+            or not pruning.is_dead_end(previous_value, node)
+        ):
             self._stack.append(node)
 
-    def _is_new(self, low: int, bits: int, value: int, used: int) -> bool:
-        """Return True, and remember the node, if no equal or better one was visited."""
-        before = self._seen.setdefault((low, bits, value), [])
-        if before:
-            if any(other & ~used == 0 for other in before):
+    def _mark_visited(
+        self, prefix_length: int, completed_bits: int, value: int, used_bits: int
+    ) -> bool:
+        """Mark a search state as visited, and return True if it needs to be explored.
+
+        Return False if the same state was already reached using a subset of the indeterminate
+        operations in `used_bits`.
+        """
+        visited_sets = self._visited.setdefault((prefix_length, completed_bits, value), [])
+        if visited_sets:
+            if any(other & ~used_bits == 0 for other in visited_sets):
                 return False
-            before[:] = [other for other in before if used & ~other != 0]
-        before.append(used)
+            visited_sets[:] = [other for other in visited_sets if used_bits & ~other != 0]
+        visited_sets.append(used_bits)
         return True

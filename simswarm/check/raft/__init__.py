@@ -1,5 +1,6 @@
-"""Invariants of consensus.
+"""Invariants of the Raft consensus protocol.
 
-`safety` has those of the Raft paper, `durability` and `ballots` compare promises with disks, and
-`rules` has the rest. `formal` checks a run against a specification in TLA+.
+`safety` checks the safety properties of the Raft paper. `durability` and `ballots` check votes and
+acknowledgements against the data on disk, and `rules` contains the remaining invariants. `formal`
+exports a run for validation against a TLA+ specification.
 """

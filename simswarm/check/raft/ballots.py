@@ -1,15 +1,15 @@
-"""Follows the votes of all members of a Raft group: one per member and term, also across crashes.
+"""Checks that each Raft member votes at most once per term, even across crashes.
 
-    a vote is sent ──after its write──> cast ──> voters(term, candidate)
+    a vote is sent ──after its write──> cast ──> get_voters(term, candidate)
     term and vote are written ──durable──> the next boot must read them
 
 Invariants:
     I1. A vote that waits for its write is never cast if the member crashes first.
-    I2. Term and vote are checked when they are written. So a member that forgets its vote is found
-        without a second candidate, or a crash at the right moment.
+    I2. Term and vote are checked when they are written. A member that forgets its vote is thus
+        detected even without a second candidate or a precisely timed crash.
 
 Source: PAPER 5.2, figure 2.
-Not here: whether a vote is durable when it is sent (`check/raft/durability.py`).
+`durability.py` checks that a vote is durable when it is sent.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from simswarm.swarm.base.effects import Send, Token
 from simswarm.swarm.raft.messages import HardState, RequestVote, RequestVoteReply
 from simswarm.swarm.wire import codec
 
-NOTHING = HardState(0, 0, 0)
+INITIAL_STATE = HardState(0, 0, 0)
 
 
 class Ballot(NamedTuple):
-    """A vote, and the write that it waits for."""
+    """A Raft vote, with the id of the disk write that must complete before the vote is sent."""
 
     term: int
     candidate: int
@@ -34,53 +34,59 @@ class Ballot(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Stored:
-    """Term and vote on a member's disk: as last written, and as last durable."""
+class _StoredVote:
+    """A member's Raft term and vote, both as last written and as last synced to disk."""
 
-    written: HardState = NOTHING
-    durable: HardState = NOTHING
+    written: HardState = INITIAL_STATE
+    durable: HardState = INITIAL_STATE
     token: Token = 0
 
 
-class Ballots:
-    """Follows the votes of all members."""
+class VoteTracker:
+    """Tracks the votes of all Raft members, to detect two votes in the same term."""
 
     def __init__(
-        self, broken: Callable[[str, str], None], name_of: Callable[[int], str] = "m{}".format
+        self, on_violation: Callable[[str, str], None], name_of: Callable[[int], str] = "m{}".format
     ) -> None:
-        """`broken` is called with an invariant and a message; `name_of` returns a member's name by
-        its id."""
-        self._broken = broken
+        """Create a tracker with no votes.
+
+        Args:
+            on_violation: Called with the name of the violated invariant and a message.
+            name_of: Returns the name of the member with a given Raft id.
+        """
+        self._on_violation = on_violation
         self._name_of = name_of
         self._cast: dict[tuple[str, int], int] = {}
         self._voters: dict[tuple[int, int], dict[str, None]] = {}
         """(Term, candidate) → members whose votes were sent."""
         self._waiting: dict[str, list[Ballot]] = {}
-        self._promised: dict[str, int] = {}
+        self._last_voted_terms: dict[str, int] = {}
         """The highest term in which each member has voted."""
-        self._stored: dict[str, _Stored] = {}
+        self._stored: dict[str, _StoredVote] = {}
         self.compared = 0
         """The number of times that a member's term and vote were compared with earlier ones."""
 
-    def wrote(self, member: str, state: HardState, token: Token) -> None:
-        """Check a term and vote that a member writes."""
-        stored = self._stored.setdefault(member, _Stored())
-        self._compare(member, stored.written, state, "writes")
+    def on_write_requested(self, member: str, state: HardState, token: Token) -> None:
+        """Check the term and vote that a member writes against its previous write."""
+        stored = self._stored.setdefault(member, _StoredVote())
+        self._check_term_and_vote(member, stored.written, state, "wrote")
         stored.written, stored.token = state, token
 
-    def booted(self, member: str, term: int, vote: int) -> None:
-        """Check the term and vote that a member has read at boot."""
-        if term < self._promised.get(member, 0):
-            message = f"{member} starts in term {term}, and has voted in a later one"
-            self._broken("terms never decrease", message)
-        stored = self._stored.setdefault(member, _Stored())
+    def on_boot(self, member: str, term: int, vote: int) -> None:
+        """Check that a restarted member has recovered its last durable term and vote."""
+        if term < self._last_voted_terms.get(member, 0):
+            message = f"{member} restarted in term {term}, but had already voted in a later term"
+            self._on_violation("terms never decrease", message)
+        stored = self._stored.setdefault(member, _StoredVote())
         state = HardState(term, vote, 0)
-        self._compare(member, stored.durable, state, "starts with")
+        self._check_term_and_vote(member, stored.durable, state, "restarted with")
         stored.written, stored.token = state, 0
 
-    def sent(self, member: str, send: Send, durable: Token) -> None:
-        """Record the vote in a message: a granted vote, or the sender's own in a request for votes.
-        `durable`: the member's last durable write."""
+    def on_send(self, member: str, send: Send, durable_token: Token) -> None:
+        """Record the vote in an outgoing `RequestVoteReply` or `RequestVote` (a self-vote).
+
+        `durable_token` is the token of the member's last durable write.
+        """
         message = codec.decode(send.frame)
         if isinstance(message, RequestVote):
             ballot = Ballot(message.term, message.source, send.after)
@@ -88,56 +94,63 @@ class Ballots:
             ballot = Ballot(message.term, message.target, send.after)
         else:
             return
-        self.asked(member, ballot, durable)
+        self.count_or_defer_vote(member, ballot, durable_token)
 
-    def asked(self, member: str, ballot: Ballot, durable: Token) -> None:
-        """Count a vote, or keep it until the write that it rests on is durable."""
-        if ballot.after <= durable:
-            self._count(member, ballot)
+    def count_or_defer_vote(self, member: str, ballot: Ballot, durable_token: Token) -> None:
+        """Count a vote, or defer it until the write that it depends on is durable."""
+        if ballot.after <= durable_token:
+            self._count_vote(member, ballot)
         else:
             self._waiting.setdefault(member, []).append(ballot)
 
-    def written(self, member: str, durable: Token) -> None:
-        """Count the votes that have waited for this write."""
+    def on_write_completed(self, member: str, durable_token: Token) -> None:
+        """Record that a write is durable, and count the votes that were waiting for it."""
         stored = self._stored.get(member)
-        if stored is not None and stored.token <= durable:
+        if stored is not None and stored.token <= durable_token:
             stored.durable = stored.written
         waiting = self._waiting.get(member)
         if not waiting:
             return
-        self._waiting[member] = [ballot for ballot in waiting if ballot.after > durable]
+        self._waiting[member] = [ballot for ballot in waiting if ballot.after > durable_token]
         for ballot in waiting:
-            if ballot.after <= durable:
-                self._count(member, ballot)
+            if ballot.after <= durable_token:
+                self._count_vote(member, ballot)
 
-    def voters(self, term: int, candidate: int) -> dict[str, None]:
-        """Return the members whose votes for a candidate were sent."""
+    def get_voters(self, term: int, candidate: int) -> dict[str, None]:
+        """Return the members that have sent a vote for `candidate` in `term`."""
         return self._voters.get((term, candidate), {})
 
-    def crashed(self, member: str) -> None:
-        """Forget the votes that were not sent."""
+    def on_crash(self, member: str) -> None:
+        """Discard the votes that a crashed member had not sent yet."""
         self._waiting.pop(member, None)
 
-    def _count(self, member: str, ballot: Ballot) -> None:
+    def _count_vote(self, member: str, ballot: Ballot) -> None:
         term, candidate, _ = ballot
         self._voters.setdefault((term, candidate), {})[member] = None
-        self._promised[member] = max(term, self._promised.get(member, 0))
+        self._last_voted_terms[member] = max(term, self._last_voted_terms.get(member, 0))
         first = self._cast.setdefault((member, term), candidate)
         if first != candidate:
             message = (
                 f"{member} voted for {self._name_of(first)} and for {self._name_of(candidate)}"
             )
-            self._broken("one vote per term", f"{message} in term {term}")
+            self._on_violation("one vote per term", f"{message} in term {term}")
 
-    def _compare(self, member: str, before: HardState, after: HardState, does: str) -> None:
+    def _check_term_and_vote(
+        self, member: str, old_state: HardState, new_state: HardState, verb: str
+    ) -> None:
         """Check that terms never decrease, and that a vote stays the same within its term."""
         self.compared += 1
-        if after.term < before.term:
-            message = f"{member} {does} term {after.term}, and was in term {before.term}"
-            self._broken("terms never decrease", message)
-        elif after.term == before.term and before.vote and after.vote != before.vote:
-            vote = f"a vote for {self._name_of(after.vote)}" if after.vote else "no vote"
-            message = f"{member} {does} {vote} in term {after.term}"
-            self._broken(
-                "one vote per term", f"{message}, and had voted for {self._name_of(before.vote)}"
+        if new_state.term < old_state.term:
+            message = (
+                f"{member} {verb} term {new_state.term}, but was already in term {old_state.term}"
+            )
+            self._on_violation("terms never decrease", message)
+        elif (
+            new_state.term == old_state.term and old_state.vote and new_state.vote != old_state.vote
+        ):
+            vote = f"a vote for {self._name_of(new_state.vote)}" if new_state.vote else "no vote"
+            message = f"{member} {verb} {vote} in term {new_state.term}"
+            self._on_violation(
+                "one vote per term",
+                f"{message}, but had already voted for {self._name_of(old_state.vote)}",
             )

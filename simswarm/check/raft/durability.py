@@ -1,15 +1,16 @@
 """Checks that managers send votes and acknowledgements only for durable data.
 
-A granted vote promises a durable term and vote; an acknowledged index promises durable entries up
-to it. A message can name the write that it waits for (`after`). So its promise is kept if the data
-is durable already, or belongs to a write no newer than `after`. When the driver sends a message
-that has waited, that write must be complete.
+A granted vote requires a durable term and vote. An acknowledged index requires durable entries up
+to that index. A message can name a write that it waits for (`after`), and the driver sends it only
+when that write is complete. A message is therefore valid if its data is already durable, or belongs
+to a write no newer than `after`.
 
 Invariants:
-    I1. Only messages with a promise are decoded; their tag shows which they are.
+    I1. Only votes, vote requests and append responses are decoded; their tags identify them.
 
 Source: PAPER 5.2, 5.3, figure 2 ("updated on stable storage before responding to RPCs").
-Not here: whether disks keep what they report as durable (`sim/machine/disk.py` and its tests).
+
+The durability of the simulated disks is covered by `sim/machine/disk.py` and its tests.
 """
 
 from __future__ import annotations
@@ -18,7 +19,13 @@ from bisect import bisect_right
 from collections.abc import Callable, Sequence
 
 from simswarm.check.invariant import Invariant
-from simswarm.check.raft.safety import WAL, EntryHead, Heads, LogBegins, record_heads
+from simswarm.check.raft.safety import (
+    WAL,
+    EntryHeader,
+    Heads,
+    SnapshotHeader,
+    decode_record_headers,
+)
 from simswarm.swarm.base.effects import Send, Token, Write, WriteMode, Written
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.raft.messages import (
@@ -31,15 +38,14 @@ from simswarm.swarm.raft.messages import (
 from simswarm.swarm.wire import codec
 
 PROMISE_TAGS = codec.tags(RequestVote, RequestVoteReply, AppendEntriesReply)
-"""Tags of messages that may contain a promise. A request for votes rests on the sender's own
-vote."""
+"""Tags of the messages that require durable state. A vote request implies a self-vote."""
 
 
-class FollowedDisk:
-    """Records which write made each part of a manager's log file, and which writes are durable."""
+class TrackedDisk:
+    """Tracks which parts of a manager's Raft log have been durably written to disk."""
 
     def __init__(self, heads: Heads) -> None:
-        """Start with a log that has these records."""
+        """Initialize the state from the log records that were on disk at boot."""
         self.floor: Index = 0
         """Last index that the log's snapshot covers."""
         self.snapshot_token: Token = 0
@@ -51,33 +57,36 @@ class FollowedDisk:
         self.pending: list[Token] = []
         self.durable: Token = 0
         """All writes of the log up to this token have succeeded."""
-        self.take(heads, 0)
+        self.add_records(heads, 0)
 
-    def take(self, heads: Heads, token: Token) -> None:
-        """Add records that this write contains (token 0: found at boot)."""
+    def add_records(self, heads: Heads, token: Token) -> None:
+        """Record that the disk write identified by `token` contains these log records.
+
+        Records that were read from disk at boot have token 0.
+        """
         for record in heads:
             if type(record) is HardState:
                 self.hard, self.hard_token = record, token
-            elif type(record) is EntryHead:
-                place = record.index - self.floor - 1
-                del self.entries[place if place > 0 else 0 :]
-                if place >= 0:
+            elif type(record) is EntryHeader:
+                offset = record.index - self.floor - 1
+                del self.entries[offset if offset > 0 else 0 :]
+                if offset >= 0:
                     self.entries.append(token)
             else:
-                assert type(record) is LogBegins
+                assert type(record) is SnapshotHeader
                 self.floor, self.snapshot_token = record.index, token
                 self.entries.clear()
 
 
 class DurableBeforeAcknowledged(Invariant):
-    """Follows every manager's log file and checks the messages that it sends."""
+    """Invariant: a manager persists a vote or log entry before it sends the response."""
 
     def __init__(self, clock: Callable[[], Instant]) -> None:
         super().__init__("durable before acknowledged", clock)
-        self._disks: dict[str, FollowedDisk] = {}
+        self._disks: dict[str, TrackedDisk] = {}
 
-    def durable(self, manager: str) -> Index:
-        """Return the last durable index of a manager; of one that is down, the last one known."""
+    def get_durable_index(self, manager: str) -> Index:
+        """Return the last log index that a manager is known to have persisted."""
         disk = self._disks.get(manager)
         if disk is None:
             return 0
@@ -85,38 +94,46 @@ class DurableBeforeAcknowledged(Invariant):
             return disk.floor + len(disk.entries)
         return disk.floor + bisect_right(disk.entries, disk.durable)
 
-    def durable_token(self, manager: str) -> Token:
-        """Return the last durable write of a manager's log."""
+    def get_durable_token(self, manager: str) -> Token:
+        """Return the id (token) of the last write to a manager's log that is durable."""
         disk = self._disks.get(manager)
         return 0 if disk is None else disk.durable
 
-    def booted(self, manager: str, records: Sequence[bytes], heads: Heads | None = None) -> None:
-        """Follow a manager that boots with these durable records. `heads`: their decoded heads, if
-        known."""
-        self._disks[manager] = FollowedDisk(record_heads(records) if heads is None else heads)
+    def on_boot(self, manager: str, records: Sequence[bytes], heads: Heads | None = None) -> None:
+        """Start tracking a manager that boots with these durable records.
 
-    def wrote(self, manager: str, write: Write, heads: Heads | None = None) -> None:
-        """Record a write that a manager has requested. `heads`: the decoded heads of its records,
-        if known."""
+        Pass `heads` if the record headers are already decoded.
+        """
+        self._disks[manager] = TrackedDisk(
+            decode_record_headers(records) if heads is None else heads
+        )
+
+    def on_write_requested(self, manager: str, write: Write, heads: Heads | None = None) -> None:
+        """Record a write that a manager has requested.
+
+        Pass `heads` if the record headers are already decoded.
+        """
         disk = self._disks.get(manager)
         if disk is None or write.file != WAL:
             return
         if write.mode is not WriteMode.APPEND:
             disk.floor, disk.snapshot_token, disk.entries = 0, 0, []
-        disk.take(record_heads(write.records) if heads is None else heads, write.token)
+        disk.add_records(
+            decode_record_headers(write.records) if heads is None else heads, write.token
+        )
         disk.pending.append(write.token)
 
-    def written(self, manager: str, written: Written) -> None:
-        """Record the end of a write."""
+    def on_write_completed(self, manager: str, write_result: Written) -> None:
+        """Record the completion or failure of a write."""
         disk = self._disks.get(manager)
-        if disk is None or written.token not in disk.pending:
+        if disk is None or write_result.token not in disk.pending:
             return
-        disk.pending.remove(written.token)
-        if written.error is None and written.token > disk.durable:
-            disk.durable = written.token
+        disk.pending.remove(write_result.token)
+        if write_result.error is None and write_result.token > disk.durable:
+            disk.durable = write_result.token
 
-    def sent(self, manager: str, send: Send) -> None:
-        """Check a message that a manager sends, maybe after a write."""
+    def on_send(self, manager: str, send: Send) -> None:
+        """Check that an outgoing vote or acknowledgement refers only to durable data."""
         disk = self._disks.get(manager)
         if disk is None:
             return
@@ -127,33 +144,37 @@ class DurableBeforeAcknowledged(Invariant):
         if reply.rejected:
             return
         self.checked += 1
-        place = reply.index - disk.floor - 1
-        if place >= len(disk.entries):
-            self._early(manager, f"entry {reply.index}, which it never wrote")
+        offset = reply.index - disk.floor - 1
+        if offset >= len(disk.entries):
+            self._report_not_durable(
+                manager, f"acknowledged entry {reply.index}, which it never wrote"
+            )
             return
-        written_by = disk.entries[place] if place >= 0 else disk.snapshot_token
+        written_by = disk.entries[offset] if offset >= 0 else disk.snapshot_token
         if written_by > disk.durable and written_by > send.after:
-            self._early(manager, f"entry {reply.index} before it was durable")
+            self._report_not_durable(
+                manager, f"acknowledged entry {reply.index} before it was durable"
+            )
 
     def _check_ballot(
-        self, manager: str, disk: FollowedDisk, message: codec.Message, reached: Token
+        self, manager: str, disk: TrackedDisk, message: codec.Message, durable_token: Token
     ) -> None:
         if type(message) is RequestVoteReply and message.granted:
-            self._vote(manager, disk, (message.term, message.target), reached)
+            self._check_vote(manager, disk, (message.term, message.target), durable_token)
         elif type(message) is RequestVote:
-            self._vote(manager, disk, (message.term, message.source), reached)
+            self._check_vote(manager, disk, (message.term, message.source), durable_token)
 
-    def _vote(
-        self, manager: str, disk: FollowedDisk, vote: tuple[int, int], reached: Token
+    def _check_vote(
+        self, manager: str, disk: TrackedDisk, vote: tuple[int, int], durable_token: Token
     ) -> None:
         self.checked += 1
         term = vote[0]
-        if disk.hard.term > term and disk.hard_token <= reached:
+        if disk.hard.term > term and disk.hard_token <= durable_token:
             return  # after a restart under a new id it is no longer bound by that vote
         if (disk.hard.term, disk.hard.vote) != vote:
-            self._early(manager, f"its vote in term {term}, which it never wrote")
-        elif disk.hard_token > reached:
-            self._early(manager, f"its vote in term {term} before it was durable")
+            self._report_not_durable(manager, f"sent its vote in term {term}, which it never wrote")
+        elif disk.hard_token > durable_token:
+            self._report_not_durable(manager, f"sent its vote in term {term} before it was durable")
 
-    def _early(self, manager: str, what: str) -> None:
-        self.fail(f"{manager} confirmed {what}")
+    def _report_not_durable(self, manager: str, description: str) -> None:
+        self.fail(f"{manager} {description}")

@@ -1,4 +1,4 @@
-"""Checks further rules of Raft over all managers, from which the four promises follow.
+"""Checks the auxiliary Raft invariants that the four safety properties depend on.
 
     leader append-only                  a leader never shortens its log within its term
     log indexes never decrease          commit and applied index of a running manager; applied <=
@@ -9,18 +9,17 @@
     commits need a current-term entry   a leader counts replicas of entries of its own term only
     quorums overlap                     any two majorities that can decide share a voter
     snapshots match the log             all managers' snapshots of one index are equal
-    follower progress is correct        entries that a leader takes for replicated are on the
-                                        follower's disk, and it said so in this term
+    follower progress is correct        entries up to a follower's match index are on its disk, and
+                                        it acknowledged them in this term
 
 All managers have the same state at the same index, because every entry causes the same changes on
 each of them (`safety.py`), and snapshots are equal.
 
 Invariants:
-    I1. O(1) per step; a look at each member when votes are sent, snapshots made or entries
-        committed.
+    I1. O(1) per step; O(members) when votes are sent, snapshots taken or entries committed.
 
 Source: PAPER figures 2 and 3; THESIS 4, 5; raft.tla (QuorumLogInv, CommittedIsDurable).
-Not here: the four promises (`safety.py`), durability of messages (`durability.py`).
+The four safety properties are checked in `safety.py`, and durability in `durability.py`.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from functools import lru_cache
 from hashlib import blake2b
 
 from simswarm.check.invariant import Invariant
-from simswarm.check.raft.ballots import Ballots
+from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.raft.safety import Heads, RaftSafety
 from simswarm.swarm.base.effects import Send, Write, Written
@@ -64,7 +63,7 @@ RULES = (
 )
 
 
-class FollowedMember:
+class TrackedMember:
     """The last known state of a running manager."""
 
     def __init__(self, name: str, raft: Raft) -> None:
@@ -72,32 +71,35 @@ class FollowedMember:
         self.raft = raft
         self.commit: Index = raft.commit
         self.applied: Index = raft.applied
-        self.led: Term = 0
-        """The term in which it leads; 0 if it doesn't."""
+        self.led_term: Term = 0
+        """The term in which this manager is the leader, or 0 if it is not the leader."""
         self.last: Index = 0
-        """The last index of its log while it leads."""
+        """The last index of this manager's log, tracked while it is the leader."""
         self.matches: dict[str, Index] = {}
-        """The match index of each follower, while it leads."""
+        """The match index of each follower, tracked while this manager is the leader."""
         self.membership: Membership | None = None
         self.snapshot: object = None
 
 
 class RaftRules:
-    """Follows all managers, owns these invariants, and passes writes and messages on to the checks
-    of safety and durability. Runs of whole swarms and hunts both use it."""
+    """Checks the auxiliary Raft invariants across all managers.
+
+    It also forwards writes and messages to the safety and durability checkers. Both swarm
+    simulations and Raft hunts use it.
+    """
 
     def __init__(
         self,
         safety: RaftSafety,
         durability: DurableBeforeAcknowledged,
-        ballots: Ballots | None = None,
+        ballots: VoteTracker | None = None,
     ) -> None:
-        """`ballots`: the record of votes, if the caller checks more about them."""
+        """Create the invariants. Pass `ballots` to share a vote tracker with other checks."""
         self._rules = {name: Invariant(name, durability.clock) for name in RULES}
         self._progress = self._rules["follower progress is correct"]
         self._safety = safety
         self._durability = durability
-        self._members: dict[str, FollowedMember] = {}
+        self._members: dict[str, TrackedMember] = {}
         """The running managers."""
         self._names: dict[RaftID, str] = {}
         self._ids: dict[str, RaftID] = {}
@@ -107,188 +109,233 @@ class RaftRules:
         """The highest index that a leader has committed."""
         self._is_forced = False
         """True after `--force-new-cluster`, until the removal of all other members is committed."""
-        self._ballots = ballots or Ballots(self._voted_twice, self._name)
+        self._ballots = ballots or VoteTracker(self._on_ballot_violation, self._get_member_name)
         self._snapshots: dict[Index, tuple[bytes, str]] = {}
         """Index → the first snapshot at this index, and its manager."""
         self._lost_disk: dict[str, None] = {}
-        """Managers that have lost their disk: what others know about their log is no longer
-        true."""
+        """Managers that have lost their disk, so that a leader's match index for them is stale."""
 
     @property
     def invariants(self) -> tuple[Invariant, ...]:
-        """All invariants, in the order of the results."""
+        """All invariants, in the order in which the results list them."""
         return tuple(self._rules.values())
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
 
-    def booted(self, name: str, raft: Raft, kept: Index) -> FollowedMember:
-        """Follow a manager that starts; `kept` entries were durable when it was last up."""
-        member = self._members[name] = FollowedMember(name, raft)
+    def on_boot(self, name: str, raft: Raft, previous_durable_index: Index) -> TrackedMember:
+        """Start tracking a manager that has booted.
+
+        `previous_durable_index` is the last log index that the manager had persisted before this
+        boot. A lower index after the boot means that it has lost its disk.
+        """
+        member = self._members[name] = TrackedMember(name, raft)
         self._names[raft.id], self._ids[name] = name, raft.id
-        self._ballots.crashed(name)
-        if self._durability.durable(name) < kept:
+        self._ballots.on_crash(name)
+        if self._durability.get_durable_index(name) < previous_durable_index:
             self._lost_disk[name] = None
-        self.observe(member)
+        self.check_after_step(member)
         return member
 
     def force_new_cluster(self, name: str, index: Index) -> None:
-        """Let this manager continue alone from `index` on (`RaftSafety.force_new_cluster`)."""
+        """Make this manager the only member from `index` on, after `--force-new-cluster`."""
         self._members = {other: member for other, member in self._members.items() if other == name}
         self._newest = (0, None, "")
         self._committed = index
         self._is_forced = any(member.raft.peers for member in self._members.values())
-        self._snapshots = {at: kept for at, kept in self._snapshots.items() if at <= index}
+        self._snapshots = {at: snapshot for at, snapshot in self._snapshots.items() if at <= index}
 
-    def crashed(self, name: str) -> None:
-        """Forget votes that a manager had not sent when it crashed."""
+    def on_crash(self, name: str) -> None:
+        """Stop tracking a crashed manager, and discard the votes that it had not sent."""
         self._members.pop(name, None)
-        self._ballots.crashed(name)
+        self._ballots.on_crash(name)
 
-    def sent(self, name: str, send: Send) -> None:
-        """Check a message that a manager sends."""
-        tag = codec.tag_of(send.frame)
+    def on_send(self, name: str, send: Send) -> None:
+        """Check the durability and voting invariants for a manager's outgoing Raft message."""
+        tag = codec.peek_tag(send.frame)
         if tag in PROMISE_TAGS:
-            self._durability.sent(name, send)
+            self._durability.on_send(name, send)
             if tag in BALLOTS:
                 self._rules["one vote per term"].checked += 1
-                self._ballots.sent(name, send, self._durability.durable_token(name))
+                self._ballots.on_send(name, send, self._durability.get_durable_token(name))
 
-    def wrote(self, name: str, write: Write, heads: Heads) -> None:
-        """Check a write to a manager's log; `heads` are its decoded records."""
-        self._safety.wrote(name, write, heads)
-        self._durability.wrote(name, write, heads)
+    def on_write_requested(self, name: str, write: Write, heads: Heads) -> None:
+        """Forward a write to a manager's log to the safety and durability checkers.
 
-    def written(self, name: str, result: Written) -> None:
-        """Record the end of a write, and count the votes that have waited for it."""
-        self._durability.written(name, result)
-        self._ballots.written(name, self._durability.durable_token(name))
+        `heads` are the decoded headers of the written records.
+        """
+        self._safety.on_write_requested(name, write, heads)
+        self._durability.on_write_requested(name, write, heads)
 
-    def observe(self, member: FollowedMember) -> None:
-        """Check a manager after a step."""
+    def on_write_completed(self, name: str, result: Written) -> None:
+        """Record the completion of a write, and count the votes that were waiting for it."""
+        self._durability.on_write_completed(name, result)
+        self._ballots.on_write_completed(name, self._durability.get_durable_token(name))
+
+    def check_after_step(self, member: TrackedMember) -> None:
+        """Check a manager's log indexes, membership and snapshot after it has taken a step."""
         raft = member.raft
         log = raft.log
-        led = member.led
+        led_term = member.led_term
         if raft.role is not Role.LEADER:
-            member.led = 0
-        elif led != raft.term:
-            member.led, member.last = raft.term, log.last_index
+            member.led_term = 0
+        elif led_term != raft.term:
+            member.led_term, member.last = raft.term, log.last_index
             member.matches.clear()
         elif log.last_index != member.last:
             self._rules["leader append-only"].checked += 1
             if log.last_index < member.last:
-                what = f"{member.name} leads term {raft.term} and shortens its log"
-                self._broken("leader append-only", f"{what} from {member.last} to {log.last_index}")
+                message = f"{member.name} is the leader of term {raft.term} but truncated its log"
+                self._report_violation(
+                    "leader append-only", f"{message} from {member.last} to {log.last_index}"
+                )
             member.last = log.last_index
         if log.committed != member.commit or log.applied != member.applied:
-            self._moved(member, led or member.led)
+            self._check_commit_and_applied_indexes(member, led_term or member.led_term)
         if raft.membership is not member.membership:
-            self._configured(member)
+            self._check_membership(member)
         if raft.snapshot is not member.snapshot:
-            self._snapshot(member)
+            self._check_snapshot(member)
 
-    def acknowledged(self, member: FollowedMember, source: str, reply_term: Term) -> None:
-        """Check what a leader has just learned about a follower's log from a reply of this term."""
+    def on_acknowledgement(self, member: TrackedMember, source: str, reply_term: Term) -> None:
+        """Check the leader's match and next index for a follower after its append response."""
         raft = member.raft
-        seen = raft.progress.get(self._ids.get(source, 0))
-        if seen is None or source in self._lost_disk:
+        progress = raft.progress.get(self._ids.get(source, 0))
+        if progress is None or source in self._lost_disk:
             return
         self._progress.checked += 1
-        if reply_term != raft.term and seen.match > member.matches.get(source, 0):
-            self._wrong_match(member, source, seen.match, f", which said so in term {reply_term}")
-        member.matches[source] = seen.match
+        if reply_term != raft.term and progress.match > member.matches.get(source, 0):
+            self._report_wrong_match_index(
+                member, source, progress.match, f"the acknowledgement is from term {reply_term}"
+            )
+        member.matches[source] = progress.match
         other = self._members.get(source)
         if other is None or other.raft.term != raft.term:
             return
-        durable = self._durability.durable(source)
-        if seen.match > durable:
-            self._wrong_match(member, source, seen.match, f"; its disk holds {durable}")
-        if seen.match >= seen.next or len(seen.inflight) > raft.config.max_inflight:
-            what = f"{member.name} has {len(seen.inflight)} appends under way to {source}"
-            self._progress.fail(f"{what}, match {seen.match}, next {seen.next}")
+        durable = self._durability.get_durable_index(source)
+        if progress.match > durable:
+            self._report_wrong_match_index(
+                member, source, progress.match, f"the follower's durable index is {durable}"
+            )
+        if progress.match >= progress.next or len(progress.inflight) > raft.config.max_inflight:
+            message = (
+                f"{member.name} has invalid progress for {source}: match {progress.match}, "
+                f"next {progress.next}, {len(progress.inflight)} appends in flight"
+            )
+            self._progress.fail(
+                f"{message}; expected match < next and at most {raft.config.max_inflight} appends"
+            )
 
     # ── rules ────────────────────────────────────────────────────────────────────────────────
 
-    def _broken(self, rule: str, message: str) -> None:
+    def _report_violation(self, rule: str, message: str) -> None:
         self._rules[rule].fail(message)
 
-    def _wrong_match(self, member: FollowedMember, source: str, match: Index, why: str) -> None:
-        self._progress.fail(f"{member.name} takes {match} entries for replicated on {source}{why}")
+    def _report_wrong_match_index(
+        self, member: TrackedMember, source: str, match: Index, detail: str
+    ) -> None:
+        self._progress.fail(f"{member.name} has match index {match} for {source}, but {detail}")
 
-    def _voted_twice(self, _: str, message: str) -> None:
-        self._broken("one vote per term", message)
+    def _on_ballot_violation(self, _: str, message: str) -> None:
+        self._report_violation("one vote per term", message)
 
-    def _moved(self, member: FollowedMember, led: Term) -> None:
-        """`led`: the term in which the manager led in this step, or 0."""
+    def _check_commit_and_applied_indexes(self, member: TrackedMember, led_term: Term) -> None:
+        """Check a manager's commit index and applied index after either has changed.
+
+        `led_term` is the term in which the manager was the leader during this step, or 0.
+        """
         log = member.raft.log
         self._rules["log indexes never decrease"].checked += 1
         if log.committed < member.commit or log.applied < member.applied:
-            what = (
-                f"{member.name} goes back from {member.commit} committed, {member.applied} applied"
+            message = (
+                f"{member.name} moved backwards: commit index {member.commit} to {log.committed}, "
+                f"applied index {member.applied} to {log.applied}"
             )
-            self._broken("log indexes never decrease", f"{what} to {log.committed}, {log.applied}")
+            self._report_violation("log indexes never decrease", message)
         if not log.applied <= log.committed <= log.last_index:
-            what = f"{member.name} has applied {log.applied}, committed {log.committed}"
-            self._broken("log indexes never decrease", f"{what} of {log.last_index} entries")
+            message = (
+                f"{member.name} has applied index {log.applied}, commit index {log.committed} "
+                f"and last index {log.last_index}; expected applied <= commit <= last"
+            )
+            self._report_violation("log indexes never decrease", message)
         applied, member.commit, member.applied = member.applied, log.committed, log.applied
         if log.committed > self._committed:
             self._committed = log.committed
-            self._advanced(member, led, applied)
+            self._check_new_commit(member, led_term, applied)
 
-    def _advanced(self, member: FollowedMember, led: Term, applied: Index) -> None:
-        """Check entries that were committed for the first time. `applied`: the index that the
-        manager had applied before this step."""
+    def _check_new_commit(self, member: TrackedMember, led_term: Term, applied: Index) -> None:
+        """Check that newly committed entries satisfy Raft's commit rules and are durable.
+
+        `applied` is the manager's applied index before this step.
+        """
         raft, index = member.raft, self._committed
         if self._is_forced:
             self._is_forced = False
             return
-        if led == 0:
-            what = f"{member.name} commits entry {index}, which no leader has committed"
-            self._broken("log indexes never decrease", what)
+        if led_term == 0:
+            message = f"{member.name} committed entry {index}, which no leader has committed"
+            self._report_violation("log indexes never decrease", message)
             return
         self._rules["commits need a current-term entry"].checked += 1
-        if (of := raft.log.term_at(index)) != led:
-            what = f"{member.name}, leader of term {led}, committed entry {index}"
-            self._broken("commits need a current-term entry", f"{what} of term {of}")
+        if (entry_term := raft.log.term_at(index)) != led_term:
+            message = f"{member.name}, leader of term {led_term}, committed entry {index}"
+            self._report_violation(
+                "commits need a current-term entry", f"{message} of term {entry_term}"
+            )
         self._rules["committed entries are durable"].checked += 1
         now, before = raft.membership, member.membership or raft.membership
-        is_held = is_quorum(before, self._holders(before, index))
-        if not is_held and before is not now and is_quorum(now, self._holders(now, index)):
-            # a change is in force when it is applied: the configuration before it has committed the
-            # entries up to the change, and the new one those behind it
-            change = _first_change(raft.log, applied)
-            is_held = is_quorum(before, self._holders(before, change))
-        if not is_held:
-            where = ", ".join(map(self._name, self._holders(before, index))) or "nobody"
-            what = f"{member.name} committed entry {index}; it is durable on {where}"
-            self._broken("committed entries are durable", what)
+        is_durable = is_quorum(before, self._find_durable_voters(before, index))
+        if (
+            not is_durable
+            and before is not now
+            and is_quorum(now, self._find_durable_voters(now, index))
+        ):
+            # A membership change takes effect when it is applied. The old configuration commits
+            # the entries up to the change, and the new configuration commits the later entries.
+            change = _find_first_config_change(raft.log, applied)
+            is_durable = is_quorum(before, self._find_durable_voters(before, change))
+        if not is_durable:
+            where = (
+                ", ".join(map(self._get_member_name, self._find_durable_voters(before, index)))
+                or "none"
+            )
+            message = (
+                f"{member.name} committed entry {index} without a quorum (durable on: {where})"
+            )
+            self._report_violation("committed entries are durable", message)
 
-    def _holders(self, membership: Membership, index: Index) -> list[RaftID]:
-        """Return the voters that have the committed entries up to this one on their disks."""
+    def _find_durable_voters(self, membership: Membership, index: Index) -> list[RaftID]:
+        """Return the voters that have durably stored the committed entries up to `index`."""
         holders = []
         for id in membership.voters + membership.outgoing:
             name = self._names.get(id, "")
-            is_durable = self._durability.durable(name) >= index
-            if is_durable and self._safety.agrees(name, index) and id not in holders:
+            is_durable = self._durability.get_durable_index(name) >= index
+            if is_durable and self._safety.has_committed_prefix(name, index) and id not in holders:
                 holders.append(id)
         return holders
 
-    def _configured(self, member: FollowedMember) -> None:
-        """Check the configuration that a member uses now. One that is behind all others only
-        repeats old decisions, and its configuration may share no voter with the present one."""
-        mine = member.membership = member.raft.membership
-        at = member.raft.log.applied
-        upto, newest, other = self._newest
-        if at < upto:
+    def _check_membership(self, member: TrackedMember) -> None:
+        """Check that a member's Raft configuration and the newest one have no disjoint quorums.
+
+        A lagging member is skipped: it only replays old decisions, and its configuration may share
+        no voter with the current configuration.
+        """
+        membership = member.membership = member.raft.membership
+        applied = member.raft.log.applied
+        newest_index, newest, other = self._newest
+        if applied < newest_index:
             return
-        self._newest = (at, mine, member.name)
+        self._newest = (applied, membership, member.name)
         if newest is None:
             return
         self._rules["quorums overlap"].checked += 1
-        if not quorums_overlap(mine, newest):
-            what = f"{member.name} decides in {mine.voters}, {other} in {newest.voters}"
-            self._broken("quorums overlap", what)
+        if not quorums_overlap(membership, newest):
+            message = (
+                f"{member.name} has the Raft voters {membership.voters} and {other} has "
+                f"{newest.voters}, which allows two disjoint quorums"
+            )
+            self._report_violation("quorums overlap", message)
 
-    def _snapshot(self, member: FollowedMember) -> None:
+    def _check_snapshot(self, member: TrackedMember) -> None:
         snapshot = member.raft.snapshot
         member.snapshot = snapshot
         if snapshot is None:
@@ -297,54 +344,57 @@ class RaftRules:
         digest = blake2b(snapshot.data, digest_size=16).digest()
         first, other = self._snapshots.setdefault(snapshot.index, (digest, member.name))
         if digest != first:
-            what = f"{member.name}'s snapshot of entry {snapshot.index} differs from {other}'s"
-            self._broken("snapshots match the log", what)
+            message = f"{member.name}'s snapshot of entry {snapshot.index} differs from {other}'s"
+            self._report_violation("snapshots match the log", message)
 
-    def _name(self, raft_id: RaftID) -> str:
+    def _get_member_name(self, raft_id: RaftID) -> str:
         return self._names.get(raft_id, f"raft {raft_id}")
 
 
-def _first_change(log: Log, applied: Index) -> Index:
-    """Return the first membership change after an entry; 0 if the log begins later."""
-    if log.compacted_index > applied:
+def _find_first_config_change(log: Log, applied_index: Index) -> Index:
+    """Return the index of the first membership change applied after `applied_index`.
+
+    Return the log's applied index if there is none, and 0 if those entries were compacted.
+    """
+    if log.compacted_index > applied_index:
         return 0
-    found = log.entries(applied + 1, log.applied)
-    return next((entry.index for entry in found if entry.kind is EntryKind.CONFIG), log.applied)
+    entries = log.entries(applied_index + 1, log.applied)
+    return next((entry.index for entry in entries if entry.kind is EntryKind.CONFIG), log.applied)
 
 
-def halves(config: Membership) -> tuple[tuple[int, ...], ...]:
-    """Return the sets of voters of which each needs a majority: two in a joint configuration."""
+def get_voter_sets(config: Membership) -> tuple[tuple[int, ...], ...]:
+    """Return the voter sets that each need a majority: two in a joint configuration, else one."""
     return (config.voters, config.outgoing) if config.outgoing else (config.voters,)
 
 
 def is_quorum(config: Membership, members: Collection[int]) -> bool:
-    """Return True if these members are a majority of each configuration that is in force."""
+    """Return True if these members form a majority of every voter set of the configuration."""
     present = frozenset(members)
-    return all(2 * len(present.intersection(half)) > len(half) for half in halves(config))
+    return all(2 * len(present.intersection(half)) > len(half) for half in get_voter_sets(config))
 
 
 @lru_cache(maxsize=4096)
-def quorums_overlap(first: Membership, other: Membership) -> bool:
+def quorums_overlap(first: Membership, second: Membership) -> bool:
     """Return True if each majority of one configuration overlaps each majority of the other."""
-    if first == other:
+    if first == second:
         return True
-    everybody = sorted({*first.voters, *first.outgoing, *other.voters, *other.outgoing})
-    bit = {voter: 1 << place for place, voter in enumerate(everybody)}
-    mine = [sum(bit[voter] for voter in half) for half in halves(first)]
-    yours = [sum(bit[voter] for voter in half) for half in halves(other)]
-    # if two that don't meet exist, then so does one whose complement is the other
+    all_voters = sorted({*first.voters, *first.outgoing, *second.voters, *second.outgoing})
+    bit = {voter: 1 << place for place, voter in enumerate(all_voters)}
+    first_masks = [sum(bit[voter] for voter in half) for half in get_voter_sets(first)]
+    other_masks = [sum(bit[voter] for voter in half) for half in get_voter_sets(second)]
+    # Disjoint quorums exist only if the complement of some quorum is a quorum of the other side.
     return not any(
-        _is_quorum(chosen, mine) and _is_quorum(~chosen, yours)
-        for chosen in range(1 << len(everybody))
+        _is_quorum_bitmask(chosen, first_masks) and _is_quorum_bitmask(~chosen, other_masks)
+        for chosen in range(1 << len(all_voters))
     )
 
 
-def config_text(config: Membership) -> str:
-    """Return a configuration as text."""
-    parts = [" ".join(f"m{voter}" for voter in half) for half in halves(config)]
+def format_config(config: Membership) -> str:
+    """Format a configuration for messages, such as `{m1 m2 | m1 m3 +m4}` (m4 is a learner)."""
+    parts = [" ".join(f"m{voter}" for voter in half) for half in get_voter_sets(config)]
     learners = "".join(f" +m{learner}" for learner in config.learners)
     return "{" + " | ".join(parts) + learners + "}"
 
 
-def _is_quorum(chosen: int, masks: Sequence[int]) -> bool:
-    return all(2 * (chosen & half).bit_count() > half.bit_count() for half in masks)
+def _is_quorum_bitmask(member_bits: int, voter_masks: Sequence[int]) -> bool:
+    return all(2 * (member_bits & half).bit_count() > half.bit_count() for half in voter_masks)

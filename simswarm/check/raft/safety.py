@@ -1,25 +1,25 @@
-"""Checks the four promises of Raft over all managers.
+"""Checks the four safety properties of Raft across all managers.
 
     election safety        at most one leader per term
     log matching           logs with the same entry at an index are equal up to there
     leader completeness    a committed entry is in the log of every later leader
     state machine safety   all managers commit and apply the same entry at each index
 
-Each manager's log is followed by its writes, as a chain of 64-bit hashes: `chain[i]` covers entry i
-and `chain[i-1]`. So two logs are equal up to i if their chains are equal at i, and every check is
+Each manager's log is mirrored from its writes as a 64-bit hash chain: `chain[i]` covers entry i
+and `chain[i-1]`. Two logs are equal up to i if their chains are equal at i, and every check is
 one comparison.
 
-A log that begins with a snapshot (`LogBegins`) takes its chain from the committed entries, because
-snapshots contain nothing else.
+A log that begins with a snapshot (`SnapshotHeader`) takes its chain from the committed entries,
+because snapshots contain nothing else.
 
 Invariants:
-    I1. O(new entries) per step; O(1) if nothing was written, committed or won.
+    I1. O(new entries) per step; O(1) for a step without a write, a commit or an election.
     I2. A reboot rebuilds the chain from the disk: entries that the disk has lost are not Raft's
         fault.
     I3. A log that begins after the last known committed entry isn't checked until it gets a new
         snapshot. (The records of a live run may arrive in another order than they were written.)
 
-Source: PAPER figure 3. Not here: durability (`durability.py`).
+Source: PAPER figure 3. Durability is checked in `durability.py`.
 """
 
 from __future__ import annotations
@@ -44,48 +44,50 @@ from simswarm.swarm.store import Change
 WAL = "wal"
 
 
-class EntryHead(Value, frozen=True, tag=20):
-    """The beginning of an `Entry`, without its data, which may be long."""
+class EntryHeader(Value, frozen=True, tag=20):
+    """The header of an `Entry` record, which is decoded without the potentially large payload."""
 
     term: Term
     index: Index
 
 
-class LogBegins(Value, frozen=True, tag=31):
-    """The beginning of a `Snapshot`, which replaces all entries up to its index."""
+class SnapshotHeader(Value, frozen=True, tag=31):
+    """The header of a `Snapshot` record, which replaces all entries up to its index."""
 
     index: Index
     term: Term
 
 
 # msgspec accepts a union type as a value; mypy has no way to say that
-_heads: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(EntryHead | HardState | LogBegins)
+_head_decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(
+    EntryHeader | HardState | SnapshotHeader
+)
 
 
-Heads = Sequence[EntryHead | HardState | LogBegins]
+Heads = Sequence[EntryHeader | HardState | SnapshotHeader]
 
 
-def record_heads(records: Sequence[bytes]) -> Heads:
-    """Decode the records of a log file, without the data of entries."""
-    return list(map(_heads.decode, records))
+def decode_record_headers(records: Sequence[bytes]) -> Heads:
+    """Decode only the headers of write-ahead log records, skipping the entry payloads."""
+    return list(map(_head_decoder.decode, records))
 
 
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class FollowedLog:
-    """One manager's log as written, and the last known state of its Raft."""
+class TrackedLog:
+    """A hash chain that mirrors one manager's log, with its last known commit index."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.floor: Index = 0
-        """The log begins after this index."""
+        """The last index that the snapshot covers. The log begins after this index."""
         self.base = 0
-        """The chain at the floor."""
+        """The chain hash at index `floor`."""
         self.known = True
-        """False if the chain at the floor is unknown."""
+        """False if the chain hash at index `floor` is unknown."""
         self.chain: list[int] = []
-        """The chain of the entries after the floor."""
+        """The chain hashes of the entries after index `floor`."""
         self.commit: Index = 0
         self.led_term: Term = 0
 
@@ -94,15 +96,15 @@ class FollowedLog:
         return self.floor + len(self.chain)
 
     def at(self, index: Index) -> int | None:
-        """Return the chain at an index; None if the log has no such entry."""
+        """Return the chain hash at an index, or None if the log has no such entry."""
         if index > self.floor:
-            place = index - self.floor - 1
-            return self.chain[place] if place < len(self.chain) else None
+            offset = index - self.floor - 1
+            return self.chain[offset] if offset < len(self.chain) else None
         return self.base if index == self.floor else None
 
 
 class RaftSafety:
-    """Follows all logs and owns the four invariants."""
+    """Tracks the logs of all managers, and checks the four safety properties of Raft."""
 
     def __init__(self, clock: Callable[[], Instant]) -> None:
         self.election = Invariant("election safety", clock)
@@ -110,12 +112,12 @@ class RaftSafety:
         self.completeness = Invariant("leader completeness", clock)
         self.machines = Invariant("state machine safety", clock)
         self.committed_lost = 0
-        """Number of committed entries that a later leader or commit lacks."""
-        self._logs: dict[str, FollowedLog] = {}
-        self._seen: dict[tuple[Index, Term], int] = {}
-        """(Index, term) → the chain of the first log that had this entry."""
+        """Number of committed entries that were later lost or overwritten."""
+        self._logs: dict[str, TrackedLog] = {}
+        self._entry_hashes: dict[tuple[Index, Term], int] = {}
+        """(Index, term) → the chain hash in the first log that contained this entry."""
         self._committed: list[int] = []
-        """The chain of the committed entries."""
+        """The chain hashes of the committed entries."""
         self._commit_terms: list[tuple[Term, Index]] = []
         """The last index that each term committed; terms ascending."""
         self._leaders: dict[Term, str] = {}
@@ -126,20 +128,20 @@ class RaftSafety:
     def invariants(self) -> tuple[Invariant, ...]:
         return (self.election, self.matching, self.completeness, self.machines)
 
-    def elections(self) -> int:
+    def count_elections(self) -> int:
         """Return the number of terms that had a leader."""
         return len(self._leaders)
 
-    def most_wins(self) -> int:
+    def max_elections_won(self) -> int:
         """Return the highest number of terms that a single manager has led."""
         return max(Counter(self._leaders.values()).values(), default=0)
 
     @property
     def committed(self) -> Index:
-        """The highest index that any manager has committed."""
+        """The highest log index that any manager has committed."""
         return len(self._committed)
 
-    def agrees(self, manager: str, index: Index) -> bool:
+    def has_committed_prefix(self, manager: str, index: Index) -> bool:
         """Return True if a manager's log contains the committed entries up to `index`."""
         log = self._logs.get(manager)
         if log is None or log.last < index:
@@ -147,98 +149,113 @@ class RaftSafety:
         return index <= log.floor or log.at(index) == self._committed[index - 1]
 
     def force_new_cluster(self, manager: str, index: Index) -> None:
-        """Let this manager's log count alone, up to `index`. Later committed entries are lost, as
-        only the other managers had them."""
+        """Handle `--force-new-cluster`: keep only this manager's log, up to `index`.
+
+        Later committed entries are counted as lost, because only the other managers had them.
+        """
         self.committed_lost += max(0, len(self._committed) - index)
         self._logs = {name: log for name, log in self._logs.items() if name == manager}
         del self._committed[index:]
         self._commit_terms = [(0, len(self._committed))]
-        self._seen = {key: value for key, value in self._seen.items() if key[0] <= index}
+        self._entry_hashes = {
+            key: value for key, value in self._entry_hashes.items() if key[0] <= index
+        }
         self._applied = {at: value for at, value in self._applied.items() if at <= index}
-        # old leaders count for the statistics, but not for the terms to come
-        self._leaders = {-place: name for place, name in enumerate(self._leaders.values(), 1)}
+        # Negative keys keep old leaders in the statistics without conflicting with future terms.
+        self._leaders = {-offset: name for offset, name in enumerate(self._leaders.values(), 1)}
 
-    def booted(
+    def on_boot(
         self, manager: str, records: Sequence[bytes], heads: Heads | None = None
-    ) -> FollowedLog:
-        """Follow a manager that boots with these log records; return its log. `heads`: the decoded
-        records, if known."""
-        log = FollowedLog(manager)
+    ) -> TrackedLog:
+        """Start tracking a manager that boots with these log records, and return its tracked log.
+
+        Pass `heads` if the record headers are already decoded.
+        """
+        log = TrackedLog(manager)
         self._logs[manager] = log
-        valid, valid_heads = _valid_records(
-            records, record_heads(records) if heads is None else heads
+        valid, valid_heads = _filter_valid_records(
+            records, decode_record_headers(records) if heads is None else heads
         )
-        self._append(log, valid, valid_heads)
+        self._append_records(log, valid, valid_heads)
         return log
 
-    def wrote(self, manager: str, write: Write, heads: Heads | None = None) -> None:
-        """Record a write that a manager has requested. `heads`: the decoded records, if known."""
+    def on_write_requested(self, manager: str, write: Write, heads: Heads | None = None) -> None:
+        """Record a write that a manager has requested.
+
+        Pass `heads` if the record headers are already decoded.
+        """
         log = self._logs.get(manager)
         if log is None or write.file != WAL:
             return
         if write.mode is not WriteMode.APPEND:
             log.floor, log.base, log.known, log.chain = 0, 0, True, []
-        self._append(log, write.records, heads)
+        self._append_records(log, write.records, heads)
 
-    def stepped(self, manager: str, raft: Raft) -> None:
+    def on_step(self, manager: str, raft: Raft) -> None:
         """Check a manager's commit index and leadership after a step."""
-        self.follow(manager, raft.log.committed, raft.term, leads=raft.role is Role.LEADER)
+        self.check_commit_and_leadership(
+            manager, raft.log.committed, raft.term, leads=raft.role is Role.LEADER
+        )
 
-    def follow(self, manager: str, commit: Index, term: Term, *, leads: bool) -> None:
-        """Check a manager's commit index, and its log if it has won an election."""
+    def check_commit_and_leadership(
+        self, manager: str, commit: Index, term: Term, *, leads: bool
+    ) -> None:
+        """Check a manager's new commit index and, if it was just elected, leader completeness."""
         log = self._logs.get(manager)
         if log is None:
             return
         if commit != log.commit:
-            self._advance(log, commit, term)
+            self._check_commit(log, commit, term)
         if leads and term != log.led_term:
             log.led_term = term
-            self._elected(log, term)
+            self._check_election(log, term)
 
     def on_applied(self, manager: str, changes: Sequence[Change], index: int) -> None:
-        """Compare the changes of an applied entry with those that the first manager applied."""
+        """Check that a manager applied the same changes at this log index as all other managers."""
         self.machines.checked += 1
         applied = _hash_changes(changes)
         if applied != self._applied.setdefault(index, applied):
-            message = f"{manager} applied other changes at index {index} than the first manager"
+            message = f"{manager} and another manager applied different changes at index {index}"
             self.machines.fail(message)
 
-    def _append(
-        self, log: FollowedLog, records: Sequence[bytes], heads: Heads | None = None
+    def _append_records(
+        self, log: TrackedLog, records: Sequence[bytes], heads: Heads | None = None
     ) -> None:
         chain = log.chain
         if heads is None:
-            heads = record_heads(records)
+            heads = decode_record_headers(records)
         for payload, entry in zip(records, heads, strict=True):
-            if type(entry) is not EntryHead:
-                if type(entry) is LogBegins:
-                    self._begin(log, entry)
+            if type(entry) is not EntryHeader:
+                if type(entry) is SnapshotHeader:
+                    self._reset_to_snapshot(log, entry)
                 continue
-            place = entry.index - log.floor - 1
-            if place > len(chain):
-                self.matching.fail(f"{log.name} wrote entry {entry.index} to a log of {log.last}")
+            offset = entry.index - log.floor - 1
+            if offset > len(chain):
+                self.matching.fail(
+                    f"{log.name} wrote entry {entry.index}, but its log ends at {log.last}"
+                )
                 return
-            if place < 0:
+            if offset < 0:
                 # The entry is part of the snapshot; the write has replaced everything after it.
                 chain.clear()
                 continue
-            del chain[place:]
-            value = _hash(b"%d " % (chain[-1] if chain else log.base) + payload)
+            del chain[offset:]
+            value = _hash_bytes(b"%d " % (chain[-1] if chain else log.base) + payload)
             if log.known:
-                self._match(log, entry, value)
+                self._check_log_matching(log, entry, value)
             chain.append(value)
 
-    def _match(self, log: FollowedLog, entry: EntryHead, value: int) -> None:
+    def _check_log_matching(self, log: TrackedLog, entry: EntryHeader, value: int) -> None:
         self.matching.checked += 1
-        first = self._seen.setdefault((entry.index, entry.term), value)
+        first = self._entry_hashes.setdefault((entry.index, entry.term), value)
         if first != value:
             self.matching.fail(
-                f"{log.name}'s log differs from another with the same entry "
+                f"{log.name}'s log diverges from another log, although both contain entry "
                 f"{entry.index} of term {entry.term}"
             )
 
-    def _begin(self, log: FollowedLog, start: LogBegins) -> None:
-        """Continue the log after a snapshot."""
+    def _reset_to_snapshot(self, log: TrackedLog, start: SnapshotHeader) -> None:
+        """Reset a tracked log to a snapshot, and check it against the committed entries."""
         index = start.index
         log.chain.clear()
         log.floor = index
@@ -247,25 +264,27 @@ class RaftSafety:
         if not log.known:
             return
         self.machines.checked += 1
-        if self._seen.get((index, start.term), log.base) != log.base:
+        if self._entry_hashes.get((index, start.term), log.base) != log.base:
             message = f"{log.name} has a snapshot up to entry {index} of term {start.term}"
-            self.machines.fail(f"{message}, and another entry is committed there")
+            self.machines.fail(f"{message}, but a different entry is committed at that index")
 
-    def _advance(self, log: FollowedLog, commit: Index, term: Term) -> None:
-        """Check a commit index that has changed, or was read from disk."""
+    def _check_commit(self, log: TrackedLog, commit: Index, term: Term) -> None:
+        """Check that a manager's new commit index agrees with the entries already committed."""
         log.commit = commit
         if not log.known:
             return
         self.machines.checked += 1
         committed = self._committed
         if commit > log.floor + len(log.chain):
-            self.machines.fail(f"{log.name} committed up to {commit}, its log ends at {log.last}")
+            self.machines.fail(
+                f"{log.name} committed up to {commit}, but its log ends at {log.last}"
+            )
             return
-        known = commit if commit < len(committed) else len(committed)
+        known = min(commit, len(committed))
         if known > log.floor and log.at(known) != committed[known - 1]:
-            index = _first_difference(log, committed, known)
+            index = _find_first_difference(log, committed, known)
             self.committed_lost += known - index + 1
-            message = f"{log.name} committed another entry {index} than was committed before"
+            message = f"{log.name} overwrote the committed entry {index} with a different entry"
             self.machines.fail(message)
             return
         if commit > len(committed):
@@ -275,11 +294,11 @@ class RaftSafety:
             else:
                 self._commit_terms.append((term, commit))
 
-    def _elected(self, log: FollowedLog, term: Term) -> None:
+    def _check_election(self, log: TrackedLog, term: Term) -> None:
         self.election.checked += 1
         other = self._leaders.setdefault(term, log.name)
         if other != log.name:
-            self.election.fail(f"{log.name} and {other} both lead term {term}")
+            self.election.fail(f"{log.name} and {other} were both elected leader in term {term}")
         if not log.known:
             return
         self.completeness.checked += 1
@@ -287,40 +306,44 @@ class RaftSafety:
         upto = self._commit_terms[before - 1][1] if before else 0
         if upto <= log.last and (upto <= log.floor or log.at(upto) == self._committed[upto - 1]):
             return
-        index = _first_difference(log, self._committed, upto)
+        index = _find_first_difference(log, self._committed, upto)
         self.committed_lost += upto - index + 1
-        message = f"{log.name} leads term {term} without entry {index}, which was committed"
+        message = f"{log.name} became leader in term {term} without the committed entry {index}"
         self.completeness.fail(message)
 
 
-def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:
-    """Return the valid records of a log and their heads. Entries that were replaced later are left
-    out: they may have followed entries other than those in the present snapshot."""
+def _filter_valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:
+    """Return the log records that were not overwritten later, and their headers.
+
+    Overwritten entries are omitted because their predecessors may differ from the entries that the
+    current snapshot covers.
+    """
     payloads: list[bytes] = []
-    valid: list[EntryHead | LogBegins] = []
+    valid: list[EntryHeader | SnapshotHeader] = []
     for payload, head in zip(records, heads, strict=True):
-        if type(head) is EntryHead:
-            while valid and valid[-1].index >= head.index and type(valid[-1]) is EntryHead:
+        if type(head) is EntryHeader:
+            while valid and valid[-1].index >= head.index and type(valid[-1]) is EntryHeader:
                 del payloads[-1], valid[-1]
             payloads.append(payload)
             valid.append(head)
-        elif type(head) is LogBegins:
+        elif type(head) is SnapshotHeader:
             payloads, valid = [payload], [head]
     return payloads, valid
 
 
-def _hash(content: bytes) -> int:
+def _hash_bytes(content: bytes) -> int:
     return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
 
 
 def _hash_changes(changes: Sequence[Change]) -> int:
-    return _hash(_encode([(type(change).__name__, change.object) for change in changes]))
+    return _hash_bytes(_encode([(type(change).__name__, change.object) for change in changes]))
 
 
-def _first_difference(log: FollowedLog, committed: Sequence[int], upto: Index) -> Index:
-    """Return the first index at which a log differs from the committed entries, or one of them
-    ends."""
-    for index in range(log.floor + 1, upto + 1):
-        if index > len(committed) or log.at(index) != committed[index - 1]:
+def _find_first_difference(
+    log: TrackedLog, committed_hashes: Sequence[int], last_index: Index
+) -> Index:
+    """Return the first index at which a manager's log diverges from the committed log."""
+    for index in range(log.floor + 1, last_index + 1):
+        if index > len(committed_hashes) or log.at(index) != committed_hashes[index - 1]:
             return index
-    return upto
+    return last_index

@@ -1,5 +1,6 @@
-"""Invariants of the control plane: tasks, placement, updates, addresses, nodes and trust.
+"""Invariants of Swarm's control plane: tasks, placement, updates, addresses, nodes and trust.
 
-Most follow the committed changes of the store. Start with `committed` and `committed_history`, then
-`tasks` and `placement`. `deadlines` serves the rules that have a time limit.
+Most of them check the changes that are committed to the store. Start reading with `committed` and
+`committed_history`, then `tasks` and `placement`. `deadlines` schedules the checks of invariants
+that have a time limit.
 """

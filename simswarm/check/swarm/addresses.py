@@ -1,17 +1,17 @@
 """Checks the allocator: addresses and ports have one owner, and are released after use.
 
-A node or service also keeps its addresses and ports while its own spec for them stays the same.
+A node or service must also keep its addresses and ports while the relevant spec is unchanged.
 
 This covers addresses in a network (of tasks, services, nodes and the gateway), published ports,
-VXLAN ids and subnets. A task owns its addresses while it may run; other objects own what the store
-says. The store doesn't show what the allocator has released. So the allocator's own count is
-compared with the store, at moments when the allocator has nothing to do.
+VXLAN ids and subnets. A task owns its addresses while it may run; other objects own the allocations
+recorded in the store. Leaks are not visible in the store, so the allocator's own count is compared
+with the store whenever the allocator is idle.
 
 Invariants:
     I1. Work is O(changed); a task without networks costs two comparisons.
 
 Source: raft-and-faults S10; moby#37338, moby#33795, moby#31694.
-Not here: the allocator itself (`manager/allocator`).
+The allocator is implemented in `manager/allocator`.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ Allocation = tuple[str, str, str]
 """A kind (such as address or port), the network or protocol that it belongs to, and its value."""
 
 
-def allocations_of(item: StoredObject) -> Iterator[Allocation]:
-    """Return the addresses, ports and ids that this object owns exclusively."""
+def iter_allocations(item: StoredObject) -> Iterator[Allocation]:
+    """Yield the IP addresses, published ports and VXLAN ids allocated to a store object."""
     if isinstance(item, Task):
-        yield from _addresses(_held(item))
+        yield from _iter_addresses(_get_active_attachments(item))
     elif isinstance(item, Node):
-        yield from _addresses(item.attachments)
+        yield from _iter_addresses(item.attachments)
     elif isinstance(item, Service):
         if item.endpoint is not None:
             for vip in item.endpoint.virtual_ips:
@@ -53,26 +53,28 @@ def allocations_of(item: StoredObject) -> Iterator[Allocation]:
                 yield "VXLAN id", "", id
 
 
-def _addresses(attachments: tuple[Attachment, ...]) -> Iterator[Allocation]:
+def _iter_addresses(attachments: tuple[Attachment, ...]) -> Iterator[Allocation]:
     for attachment in attachments:
         for address in attachment.addresses:
             yield "address", attachment.network_id, address
 
 
-def display_name(item: StoredObject) -> str:
-    """Return the object's name for messages."""
+def format_object_name(item: StoredObject) -> str:
+    """Return a store object's type and name for use in violation messages."""
     if isinstance(item, Task):
         return describe(item)
     name = item.name if isinstance(item, Node) else item.spec.name
     return f"{type(item).__name__.lower()} {name}"
 
 
-def _stable_allocations(item: StoredObject) -> dict[tuple[str, str], str]:
-    """Return what a node or service must keep while its spec asks for the same: its address in each
-    network, and the ports that Swarm has chosen. Swarm chooses ports again if their number
-    changes."""
-    found = {
-        (kind, scope): value for kind, scope, value in allocations_of(item) if kind == "address"
+def _get_stable_allocations(item: StoredObject) -> dict[tuple[str, str], str]:
+    """Return the allocations that a node or service must keep while its spec is unchanged.
+
+    These are its address in each network, and its dynamically assigned ports. Swarm reassigns those
+    ports if the number of ports changes.
+    """
+    allocations = {
+        (kind, scope): value for kind, scope, value in iter_allocations(item) if kind == "address"
     }
     if isinstance(item, Service) and item.endpoint is not None and item.endpoint.spec is not None:
         ports = item.endpoint.ports
@@ -84,13 +86,15 @@ def _stable_allocations(item: StoredObject) -> dict[tuple[str, str], str]:
         for port in ports:
             if port.mode == "ingress" and (port.protocol, port.target) in unspecified:
                 value = f"{port.protocol} {port.target} of {len(ports)}"
-                found["port", value] = str(port.published)
-    return found
+                allocations["port", value] = str(port.published)
+    return allocations
 
 
 class AddressesAreUnique(HistoryInvariant):
-    """No address, port, VXLAN id or subnet has two owners, and none is replaced without a
-    reason."""
+    """Invariant: no IP address, port, VXLAN id or subnet is allocated twice.
+
+    A node or service also keeps its addresses and ports while its spec is unchanged.
+    """
 
     rule = "addresses and ports are unique"
 
@@ -106,54 +110,58 @@ class AddressesAreUnique(HistoryInvariant):
         touched: dict[Allocation, None] = {}
         for change in changes:
             item = change.object
-            if _keeps_addresses(change):
+            if _leaves_addresses_unchanged(change):
                 continue
             if isinstance(change, Updated):
-                self._remove_owner(change.old)
+                self._remove_allocation_owner(change.old)
                 if type(item) is not Task:
-                    self._check_unchanged(change.old, item)
+                    self._check_allocations_unchanged(change.old, item)
             if isinstance(change, Deleted):
-                self._remove_owner(item)
+                self._remove_allocation_owner(item)
             else:
-                touched.update(self._add_owner(item))
+                touched.update(self._add_allocation_owner(item))
             if isinstance(item, Network):
-                self._follow(change, item)
+                self._track_network(change, item)
         for allocation in touched:
             owners = self._owners.get(allocation, {})
             if len(owners) > 1:
                 kind, scope, value = allocation
-                of = f" of {scope}" if kind == "port" else self._of_network(scope)
+                suffix = f" of {scope}" if kind == "port" else self._format_network_suffix(scope)
                 names = " and ".join(owners.values())
-                self.fail(f"{kind} {value}{of} is allocated to {names}")
+                self.fail(f"{kind} {value}{suffix} is allocated to {names}")
 
-    def _check_unchanged(self, old: StoredObject, new: StoredObject) -> None:
-        """Report an address or port that was replaced by another one."""
-        before, after = _stable_allocations(old), _stable_allocations(new)
+    def _check_allocations_unchanged(self, old: StoredObject, new: StoredObject) -> None:
+        """Report a violation if an update changed a node's or service's address or port."""
+        before, after = _get_stable_allocations(old), _get_stable_allocations(new)
         if isinstance(new, Service) and before.keys() != after.keys():
             return
-        for place, value in after.items():
-            had = before.get(place, value)
-            if had != value:
-                self.fail(f"{display_name(new)} got {place[0]} {value} instead of {had}")
+        for key, value in after.items():
+            previous = before.get(key, value)
+            if previous != value:
+                self.fail(
+                    f"{format_object_name(new)} had its {key[0]} changed from {previous} to {value}"
+                )
 
-    def _add_owner(self, item: StoredObject) -> dict[Allocation, None]:
-        got: dict[Allocation, None] = {}
-        for allocation in allocations_of(item):
+    def _add_allocation_owner(self, item: StoredObject) -> dict[Allocation, None]:
+        added: dict[Allocation, None] = {}
+        for allocation in iter_allocations(item):
             self.checked += 1
-            self._owners.setdefault(_owner_key(allocation), {})[item.id] = display_name(item)
+            self._owners.setdefault(_get_owner_key(allocation), {})[item.id] = format_object_name(
+                item
+            )
             self.allocated += allocation[0] in ("address", "port")
-            got[_owner_key(allocation)] = None
-        return got
+            added[_get_owner_key(allocation)] = None
+        return added
 
-    def _remove_owner(self, item: StoredObject) -> None:
-        for allocation in allocations_of(item):
-            owners = self._owners[_owner_key(allocation)]
+    def _remove_allocation_owner(self, item: StoredObject) -> None:
+        for allocation in iter_allocations(item):
+            owners = self._owners[_get_owner_key(allocation)]
             owners.pop(item.id, None)
             self.allocated -= allocation[0] in ("address", "port")
             if not owners:
-                del self._owners[_owner_key(allocation)]
+                del self._owners[_get_owner_key(allocation)]
 
-    def _follow(self, change: Change, network: Network) -> None:
+    def _track_network(self, change: Change, network: Network) -> None:
         if isinstance(change, Deleted):
             self._networks.pop(network.id, None)
             return
@@ -162,58 +170,60 @@ class AddressesAreUnique(HistoryInvariant):
         if before is not None and before.subnets == network.subnets:
             return
         for other in self._networks.values():
-            if other.id != network.id and _share_addresses(network, other):
+            if other.id != network.id and _have_overlapping_subnets(network, other):
                 names = f"{network.spec.name} and {other.spec.name}"
                 self.fail(f"networks {names} have overlapping subnets")
 
-    def _of_network(self, id: str) -> str:
+    def _format_network_suffix(self, id: str) -> str:
         network = self._networks.get(id)
-        return "" if not id else f" of network {id if network is None else network.spec.name}"
+        if not id:
+            return ""
+        return f" of network {id if network is None else network.spec.name}"
 
 
-def _keeps_addresses(change: Change) -> bool:
-    """Return True if a task or node has the same addresses as before: the usual case."""
+def _leaves_addresses_unchanged(change: Change) -> bool:
+    """Return True if a change leaves the addresses of a task or node unchanged (the fast path)."""
     item, old = change.object, change.old if type(change) is Updated else None
     if type(item) is Task:
-        return _held(item) == (_held(old) if type(old) is Task else ())
+        return _get_active_attachments(item) == (
+            _get_active_attachments(old) if type(old) is Task else ()
+        )
     return type(item) is Node and type(old) is Node and item.attachments == old.attachments
 
 
-def _held(task: Task) -> tuple[Attachment, ...]:
+def _get_active_attachments(task: Task) -> tuple[Attachment, ...]:
     return task.networks if task.networks and task.status.state <= TaskState.RUNNING else ()
 
 
-def _owner_key(allocation: Allocation) -> Allocation:
-    """Return the key for owners: a gateway's address must differ from all other addresses."""
+def _get_owner_key(allocation: Allocation) -> Allocation:
+    """Return an allocation's key in the owner table, where gateways count as ordinary addresses."""
     return ("address", *allocation[1:]) if allocation[0] == "gateway" else allocation
 
 
-def _share_addresses(first: Network, other: Network) -> bool:
-    """Return True if any of their subnets overlap, unless both were requested with an address
-    range."""
+def _have_overlapping_subnets(first: Network, second: Network) -> bool:
+    """Return True if two networks have overlapping subnets, ignoring those with an IP range."""
     return any(
         ipaddress.ip_network(a.subnet, strict=False).overlaps(
             ipaddress.ip_network(b.subnet, strict=False)
         )
         for a in first.subnets
-        for b in other.subnets
+        for b in second.subnets
         if not a.range and not b.range and (":" in a.subnet) == (":" in b.subnet)
     )
 
 
 class AddressesAreReleased(Invariant):
-    """The leader's allocator holds nothing that no object in the store has."""
+    """Invariant: the leader's allocator leaks no IP addresses or ports."""
 
     def __init__(self, addresses: AddressesAreUnique) -> None:
         super().__init__("addresses and ports are released", addresses.clock)
         self._addresses = addresses
         self._reported = 0
 
-    def compare(self, name: str, allocated: int) -> None:
-        """Compare the number of addresses and ports that the leader's allocator has given out with
-        the store, at a time when the allocator is idle."""
+    def check_for_leaks(self, manager_name: str, allocated_count: int) -> None:
+        """Report a leak if the allocator holds more addresses and ports than the store uses."""
         self.checked += 1
-        lost = allocated - self._addresses.allocated
-        if lost > 0 and lost != self._reported:
-            self.fail(f"{name} holds {lost} addresses or ports that nothing uses")
-        self._reported = max(lost, 0)
+        leaked = allocated_count - self._addresses.allocated
+        if leaked > 0 and leaked != self._reported:
+            self.fail(f"the allocator on {manager_name} has leaked {leaked} addresses or ports")
+        self._reported = max(leaked, 0)

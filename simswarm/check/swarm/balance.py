@@ -1,15 +1,15 @@
 """Checks that tasks are spread evenly over nodes and placement preferences.
 
-Of the eligible nodes, a task goes to one with the fewest tasks of its service. With placement
-preferences, it goes to a branch that has no more than its share. A node on which five tasks of a
-version have failed recently gets no more of them, unless all others are full.
+A task is assigned to an eligible node with the fewest tasks of its service. With placement
+preferences, it is assigned to a branch that has no more than its share. A node on which five tasks
+of a version have failed recently gets no more of them, unless all other nodes are full.
 
 Swarm divides the tasks of a service by its first preference, then within each branch by the next
 one, and finally between nodes. It never moves tasks later, so only the choice for new tasks is
 checked.
 
 Tasks that are placed together can end up unevenly spread. Swarm sorts the nodes once, fills each
-until the next has fewer tasks, and takes turns only when it has reached the last:
+until the next has fewer tasks, and switches to round-robin only after reaching the last node:
 
     tasks on nodes a, b, c         0  0  5
     after six more                 1  5  5
@@ -18,7 +18,7 @@ Invariants:
     I1. Work is O(changed), and O(nodes) for an entry that assigns tasks of a service.
 
 Source: swarmkit manager/scheduler/scheduler.go, nodeset.go.
-Not here: which nodes are eligible (`placement.py`).
+The eligibility of nodes is checked in `placement.py`.
 """
 
 from __future__ import annotations
@@ -32,27 +32,28 @@ from simswarm.check.swarm.committed_history import (
     is_desired,
     occupies_node,
 )
-from simswarm.check.swarm.placement import obstacle, task_fits
+from simswarm.check.swarm.placement import find_ineligibility_reason, task_fits_on_node
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
-from simswarm.swarm.model.constraints import Subject, label_key, label_of
+from simswarm.swarm.model.constraints import Subject, get_label_value, parse_label_key
 from simswarm.swarm.model.objects import Node, Task, TaskState
 from simswarm.swarm.store import Change
 
 MAX_RECENT_FAILURES = 5
 FAILURE_WINDOW: Duration = 4 * MINUTE
-"""The scheduler remembers failures for five minutes; this is less, because clocks differ."""
+"""The period in which task failures count as recent.
+
+The scheduler uses five minutes; this is shorter to allow for clock drift.
+"""
 _FAILED = (TaskState.FAILED, TaskState.REJECTED)
 Version = tuple[str, int | None]
 """Service id and version of its spec."""
-Place = tuple[str, ...]
-"""Values of the labels in the placement preferences, down to a level; the last one is the node's
-id."""
+Branch = tuple[str, ...]
+"""A path in the preference tree: a label value for each level, and finally the node id."""
 
 
-class _Tree:
-    """The nodes, grouped by a service's placement preferences, and the number of its tasks in each
-    group."""
+class _PreferenceTree:
+    """The nodes grouped by a service's placement preferences, with the task count of each group."""
 
     def __init__(
         self,
@@ -60,32 +61,33 @@ class _Tree:
         levels: Sequence[tuple[Subject, str]],
         on_nodes: Mapping[str, int],
     ) -> None:
-        self._places: dict[str, Place] = {
-            id: (*(label_of(*level, node) for level in levels), id) for id, node in nodes.items()
+        self._paths: dict[str, Branch] = {
+            id: (*(get_label_value(*level, node) for level in levels), id)
+            for id, node in nodes.items()
         }
-        self.counts: dict[Place, int] = {}
-        for id, place in self._places.items():
-            for depth in range(1, len(place) + 1):
-                branch = place[:depth]
+        self.counts: dict[Branch, int] = {}
+        for id, branch_path in self._paths.items():
+            for depth in range(1, len(branch_path) + 1):
+                branch = branch_path[:depth]
                 self.counts[branch] = self.counts.get(branch, 0) + on_nodes.get(id, 0)
 
-    def place(self, node_id: str, depth: int) -> Place:
-        """Return the group of a node at a level."""
-        return self._places[node_id][:depth]
+    def get_branch(self, node_id: str, depth: int) -> Branch:
+        """Return the branch of the placement preference tree that contains a node at `depth`."""
+        return self._paths[node_id][:depth]
 
-    def task_counts(self, node_id: str) -> list[int]:
+    def get_task_counts(self, node_id: str) -> list[int]:
         """Return the number of tasks in each group that contains the node."""
-        place = self._places[node_id]
-        return [self.counts[place[:depth]] for depth in range(1, len(place) + 1)]
+        branch_path = self._paths[node_id]
+        return [self.counts[branch_path[:depth]] for depth in range(1, len(branch_path) + 1)]
 
-    def first_differing_level(self, first: str, other: str) -> int:
+    def find_first_differing_level(self, first: str, other: str) -> int:
         """Return the first level at which two nodes are in different groups."""
-        pairs = zip(self._places[first], self._places[other], strict=True)
+        pairs = zip(self._paths[first], self._paths[other], strict=True)
         return next((depth for depth, (a, b) in enumerate(pairs, 1) if a != b), 1)
 
 
 class TasksAreSpreadEvenly(HistoryInvariant):
-    """A task goes to the node, or the group of nodes, with the fewest tasks of its service."""
+    """A task is assigned to the node, or group of nodes, with the fewest tasks of its service."""
 
     rule = "tasks are spread evenly"
     watched_kinds = (Task,)
@@ -97,7 +99,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         self._failures: dict[Version, dict[str, deque[Instant]]] = {}
         """Version → node id → times at which its last tasks failed there."""
         self._last_task_end: dict[str, Instant] = {}
-        """Node id → when a task there last ended or was told to stop."""
+        """Node id → the last time at which a task on that node ended or was shut down."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         placed: dict[str, dict[str, list[Task]]] = {}
@@ -105,29 +107,29 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         for task, old, is_deleted in self._history.task_changes:
             if not task.node_id:
                 continue
-            was = _is_active(task if is_deleted else old)
-            is_active = not is_deleted and _is_active(task)
-            if is_active and not was:
+            was_active = _is_counted_by_scheduler(task if is_deleted else old)
+            is_active = not is_deleted and _is_counted_by_scheduler(task)
+            if is_active and not was_active:
                 on_nodes = self._counts.setdefault(task.service_id, {})
                 on_nodes[task.node_id] = on_nodes.get(task.node_id, 0) + 1
                 # The first slot of a replicated job is 0, like that of every global task.
                 if task.slot or (old is not None and not old.node_id):
                     new = placed.setdefault(task.service_id, {})
                     new.setdefault(task.node_id, []).append(task)
-            elif was and not is_active:
-                self._uncount(task)
+            elif was_active and not is_active:
+                self._decrement_task_count(task)
             if not is_active:
                 self._last_task_end[task.node_id] = at
-                if old is not None and _fails(old, task):
+                if old is not None and _has_just_failed(old, task):
                     failures = self._failures.setdefault((task.service_id, task.spec_version), {})
                     times = failures.setdefault(task.node_id, deque(maxlen=MAX_RECENT_FAILURES))
                     times.append(at)
         for tasks in placed.values():
             self._check_spread(tasks)
             if self._failures:
-                self._check_failures(tasks)
+                self._check_failing_nodes_avoided(tasks)
 
-    def _uncount(self, task: Task) -> None:
+    def _decrement_task_count(self, task: Task) -> None:
         on_nodes = self._counts[task.service_id]
         on_nodes[task.node_id] -= 1
         if not on_nodes[task.node_id]:
@@ -136,115 +138,158 @@ class TasksAreSpreadEvenly(HistoryInvariant):
                 del self._counts[task.service_id]
 
     def _check_spread(self, tasks: Mapping[str, Sequence[Task]]) -> None:
-        """Check the task that went to the fullest place."""
+        """Check that new tasks were not placed on a node much busier than another eligible node."""
         self.checked += 1
-        some = next(iter(tasks.values()))[0]
-        on_nodes, nodes = self._counts[some.service_id], self._history.nodes
+        sample_task = next(iter(tasks.values()))[0]
+        on_nodes, nodes = self._counts[sample_task.service_id], self._history.nodes
         levels = [
-            key for preference in some.spec.placement.preferences if (key := label_key(preference))
+            key
+            for preference in sample_task.spec.placement.preferences
+            if (key := parse_label_key(preference))
         ]
         if len(levels) > 1:
             return  # Swarm fills inner branches by earlier counts, so they may get too many
-        most = max(on_nodes[id] for id in tasks)
-        if not levels and (most < 2 or all(on_nodes.get(id, 0) > most - 2 for id in nodes)):
+        highest_count = max(on_nodes[id] for id in tasks)
+        if not levels and (
+            highest_count < 2 or all(on_nodes.get(id, 0) > highest_count - 2 for id in nodes)
+        ):
             return
-        tree = _Tree(nodes, levels, on_nodes)
-        chosen = max((id for id in tasks if id in nodes), key=tree.task_counts, default="")
+        tree = _PreferenceTree(nodes, levels, on_nodes)
+        chosen = max((id for id in tasks if id in nodes), key=tree.get_task_counts, default="")
         if not chosen:
             return
         for id in nodes:
             task = tasks[chosen][-1]
-            depth = tree.first_differing_level(chosen, id)
-            here, there = tree.place(chosen, depth), tree.place(id, depth)
-            if tree.counts[there] > tree.counts[here] - 2 or not self._is_eligible(id, task):
+            depth = tree.find_first_differing_level(chosen, id)
+            chosen_branch, other_branch = tree.get_branch(chosen, depth), tree.get_branch(id, depth)
+            if tree.counts[other_branch] > tree.counts[
+                chosen_branch
+            ] - 2 or not self._is_node_eligible(id, task):
                 continue
-            if depth <= len(levels) and tree.counts[here] <= self._share(tree, here, task):
+            if depth <= len(levels) and tree.counts[
+                chosen_branch
+            ] <= self._compute_max_branch_tasks(tree, chosen_branch, task):
                 continue
-            if depth > len(levels) and self._fills_up(chosen, id, tasks):
+            if depth > len(levels) and self._is_explained_by_placement_order(chosen, id, tasks):
                 continue
-            went = f"{nodes[chosen].name} with {tree.counts[here]} of its service"
-            other = f"{nodes[id].name} with {tree.counts[there]}"
-            self.fail(f"{describe(task)} went to {went}, not to {other}")
+            self.fail(
+                f"{describe(task)} was assigned to {nodes[chosen].name} instead of "
+                f"{nodes[id].name}; the service has {tree.counts[chosen_branch]} tasks on the "
+                f"chosen node or group, and only {tree.counts[other_branch]} on the other"
+            )
             return
 
-    def _fills_up(self, chosen: str, other: str, placed: Mapping[str, Sequence[Task]]) -> bool:
-        """Return True if Swarm had already given the other node its tasks when it filled the chosen
-        one."""
-        if other not in placed:
+    def _is_explained_by_placement_order(
+        self, chosen_node: str, other_node: str, new_tasks_by_node: Mapping[str, Sequence[Task]]
+    ) -> bool:
+        """Return True if the scheduler's batch placement order can explain an uneven spread.
+
+        The scheduler fills nodes in sorted order, so it may keep adding tasks to `chosen_node`
+        after it has moved past `other_node`.
+        """
+        if other_node not in new_tasks_by_node:
             return False
-        (task, *_), new, turns = placed[chosen], len(placed[chosen]), len(placed[other])
+        (task, *_), new, turns = (
+            new_tasks_by_node[chosen_node],
+            len(new_tasks_by_node[chosen_node]),
+            len(new_tasks_by_node[other_node]),
+        )
         on_nodes = self._counts[task.service_id]
         for id in self._history.nodes:
-            if id in (chosen, other):
+            if id in (chosen_node, other_node):
                 continue
             count = on_nodes.get(id, 0)
-            before = count - len(placed.get(id, ()))
-            if before >= on_nodes[chosen] - turns or self._has_failed_often(task, id):
+            before = count - len(new_tasks_by_node.get(id, ()))
+            if before >= on_nodes[chosen_node] - turns or self._has_repeated_failures_on_node(
+                task, id
+            ):
                 return True  # this node comes after the chosen one
-            if new <= turns and before < count and before <= on_nodes[other]:
+            if new <= turns and before < count and before <= on_nodes[other_node]:
                 return True  # it comes between them, and the chosen one is the last
         return False
 
-    def _check_failures(self, tasks: Mapping[str, Sequence[Task]]) -> None:
-        """Report tasks on a node where the present leader has seen many tasks of their version
-        fail. Swarm doesn't return to a better node that has got one of the tasks."""
+    def _check_failing_nodes_avoided(self, tasks: Mapping[str, Sequence[Task]]) -> None:
+        """Check that the scheduler avoids nodes where tasks with the same spec keep failing.
+
+        Only failures under the current leader count. A better node that received a task of the same
+        batch is ignored, because the scheduler doesn't revisit it.
+        """
         history = self._history
         since = max(history.led_since, history.now - FAILURE_WINDOW)
         for node_id, (task, *_) in tasks.items():
-            failed = self._failed(task, node_id)
+            failed = self._get_failure_times(task, node_id)
             if (
-                not self._has_failed_often(task, node_id)
+                not self._has_repeated_failures_on_node(task, node_id)
                 or failed[0] <= since
                 or task.spec.placement.preferences
             ):
                 continue
             better = next(
-                (id for id in history.nodes if id not in tasks and self._is_eligible(id, task)),
+                (
+                    id
+                    for id in history.nodes
+                    if id not in tasks and self._is_node_eligible(id, task)
+                ),
                 None,
             )
             if better is not None:
-                names = f"{history.nodes[node_id].name}, not to {history.nodes[better].name}"
-                message = f"went to {names}, though {len(failed)} have just failed there"
+                names = f"{history.nodes[node_id].name} instead of {history.nodes[better].name}"
+                message = f"was assigned to {names}, despite {len(failed)} recent failures there"
                 self.fail(f"{describe(task)} {message}")
 
-    def _failed(self, task: Task, node_id: str) -> Sequence[Instant]:
-        """Return when the last tasks of the same version failed on a node."""
+    def _get_failure_times(self, task: Task, node_id: str) -> Sequence[Instant]:
+        """Return the times at which tasks of the same service and spec last failed on a node."""
         return self._failures.get((task.service_id, task.spec_version), {}).get(node_id, ())
 
-    def _has_failed_often(self, task: Task, node_id: str) -> bool:
-        return len(self._failed(task, node_id)) >= MAX_RECENT_FAILURES
+    def _has_repeated_failures_on_node(self, task: Task, node_id: str) -> bool:
+        return len(self._get_failure_times(task, node_id)) >= MAX_RECENT_FAILURES
 
-    def _share(self, tree: _Tree, here: Place, task: Task) -> int:
-        """Return how many tasks a branch may have: Swarm divides them between the branches that it
-        takes for free, and fills each up to its share."""
-        is_open: dict[Place, bool] = {here: True}
+    def _compute_max_branch_tasks(
+        self, tree: _PreferenceTree, chosen_branch: Branch, task: Task
+    ) -> int:
+        """Return the maximum number of tasks that a branch of the preference tree may have.
+
+        Swarm divides the tasks among the branches that it considers available, and fills each
+        branch up to its share.
+        """
+        eligible_by_branch: dict[Branch, bool] = {chosen_branch: True}
         for id in self._history.nodes:
-            place = tree.place(id, len(here))
-            if place[:-1] == here[:-1] and not is_open.get(place):
-                is_open[place] = self._is_eligible(id, task)
-        left = sum(1 for at in self._last_task_end.values() if self._history.is_recent(at))
-        every = [tree.counts[place] for place in is_open]
-        some = [tree.counts[place] for place, takes in is_open.items() if takes]
-        return max(-(-(sum(counts) + left) // len(counts)) for counts in (every, some))
+            branch_path = tree.get_branch(id, len(chosen_branch))
+            if branch_path[:-1] == chosen_branch[:-1] and not eligible_by_branch.get(branch_path):
+                eligible_by_branch[branch_path] = self._is_node_eligible(id, task)
+        recently_ended = sum(
+            1 for at in self._last_task_end.values() if self._history.is_recent(at)
+        )
+        all_counts = [tree.counts[branch_path] for branch_path in eligible_by_branch]
+        eligible_counts = [
+            tree.counts[branch_path]
+            for branch_path, is_eligible in eligible_by_branch.items()
+            if is_eligible
+        ]
+        # -(-a // b) is division that rounds up.
+        return max(
+            -(-(sum(counts) + recently_ended) // len(counts))
+            for counts in (all_counts, eligible_counts)
+        )
 
-    def _is_eligible(self, node_id: str, task: Task) -> bool:
-        """Return True if the scheduler could have chosen this node, as far as it knew."""
+    def _is_node_eligible(self, node_id: str, task: Task) -> bool:
+        """Return True if the scheduler could have chosen this node, even with stale state."""
         history = self._history
         node = history.nodes[node_id]
         return (
-            not self._has_failed_often(task, node.id)
+            not self._has_repeated_failures_on_node(task, node.id)
             and not history.is_recent(self._last_task_end.get(node.id, 0))
-            and not history.has_just_changed(node.id)
-            and not obstacle(history, task, node)
-            and task_fits(history, task, node)
+            and not history.has_node_changed_recently(node.id)
+            and not find_ineligibility_reason(history, task, node)
+            and task_fits_on_node(history, task, node)
         )
 
 
-def _fails(old: Task, task: Task) -> bool:
+def _has_just_failed(old: Task, task: Task) -> bool:
     """Return True if a task has just failed or been rejected."""
     return task.status.state in _FAILED and old.status.state <= TaskState.RUNNING
 
 
-def _is_active(task: Task | None) -> bool:
+def _is_counted_by_scheduler(task: Task | None) -> bool:
     """Return True if the scheduler counts this task when it compares nodes."""
     return task is not None and occupies_node(task) and is_desired(task)

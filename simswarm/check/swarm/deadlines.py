@@ -1,15 +1,15 @@
-"""Checks that are due at a certain time, even if nothing is committed then.
+"""Schedules the checks of invariants that require the leader to act within a time limit.
 
-    on_committed ──> expect(invariant, key, within)      the leader steps (at least once a tick)
-                 ──> cancel(invariant, key)                └──> judge ──> invariant.on_deadline(key)
+    on_committed ──> schedule(invariant, key, delay)     the leader steps (at least once a tick)
+                 ──> cancel(invariant, key)                └──> run_due_checks ──> on_deadline(key)
 
-Only a leader that was able to work can be late. What isn't due at the end of a run stays undecided.
-`LeaderStalls` follows three signs that a leader can't work, or can't have done its work yet:
+Deadlines are extended while the leader can't make progress. Checks that aren't due by the end of a
+run are skipped. `LeaderStallDetector` detects three reasons to extend a deadline:
 
-    it takes a step            after a long pause: its process was stopped
+    the leader takes a step    after a long pause: its process was stopped
     an entry is committed      long after it was written: there was no quorum, or the disks
                                or the network are slow
-    it has just been elected   it needs time for the work that its predecessor left
+    the leader is new          it needs time for the work that its predecessor left
 
 Invariants:
     I1. While nothing is due, a leader's step costs one comparison with `next`.
@@ -23,8 +23,8 @@ from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
 
-from simswarm.check.invariant import Invariant, notify
-from simswarm.check.raft.safety import EntryHead, FollowedLog, Heads
+from simswarm.check.invariant import Invariant, call_handler
+from simswarm.check.raft.safety import EntryHeader, Heads, TrackedLog
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.raft.messages import Index
 
@@ -32,57 +32,60 @@ NEVER: Instant = 1 << 62
 
 
 LONGEST_PAUSE: Duration = 3 * SECOND
-"""A leader takes a step at every tick, so a longer pause means that it was stopped."""
+"""The longest gap between two steps of the leader that doesn't count as a stall."""
 SLOW_COMMIT: Duration = 500 * MILLISECOND
-"""Entries are usually committed within milliseconds, and a leader's task may need several in
-turn."""
+"""The commit latency above which the leader counts as stalled.
+
+Commits usually take milliseconds, and one action of the leader may need several in sequence.
+"""
 CATCH_UP: Duration = 1500 * MILLISECOND
-"""After a stall, the leader first does the work that has waited. The scheduler collects changes for
-up to 1 s."""
+"""The time allowed for the leader's backlog after a stall. The scheduler batches for up to 1 s."""
 
 
-class LeaderStalls:
-    """Follows the steps of leaders, and the time from an entry's first write to its commit."""
+class LeaderStallDetector:
+    """Detects periods in which the Raft leader is paused or commits entries slowly."""
 
     def __init__(self, clock: Callable[[], Instant]) -> None:
         self._clock = clock
         self.until: Instant = 0
         self._led_since: Instant = 0
-        self._stepped: Instant = 0
-        self._newest: Index = 0
+        self._last_step_at: Instant = 0
+        self._highest_index: Index = 0
         self._written: deque[tuple[Index, Instant]] = deque()
         """The last index of each write that extended the longest log, and its time."""
 
-    def earliest_overdue(self, due: Instant, within: Duration) -> Instant:
-        """Return the earliest time at which the leader can be called late with work that was due at
-        `due`, and that takes at most `within`."""
-        return max(due, self._led_since + within, self.until + CATCH_UP)
+    def extend_deadline(self, deadline: Instant, time_limit: Duration) -> Instant:
+        """Return `deadline`, postponed if the leader was recently elected or stalled.
 
-    def leader_changed(self) -> None:
+        A new leader gets the full `time_limit`, counted from its election.
+        """
+        return max(deadline, self._led_since + time_limit, self.until + CATCH_UP)
+
+    def on_leader_change(self) -> None:
         """Record that a manager has won an election."""
         self._led_since = self._clock()
 
-    def leader_stepped(self) -> Instant:
-        """Record a step of the leader; return the time."""
+    def on_leader_step(self) -> Instant:
+        """Record leader activity, detecting a stall after a long gap; return the current time."""
         now = self._clock()
-        if now - self._stepped > LONGEST_PAUSE:
+        if now - self._last_step_at > LONGEST_PAUSE:
             self.until = now
-        self._stepped = now
+        self._last_step_at = now
         return now
 
-    def wrote(self, records: Heads) -> None:
+    def on_write_requested(self, records: Heads) -> None:
         """Record a write to a manager's log."""
         for record in records[-2:]:
-            if type(record) is EntryHead and record.index > self._newest:
-                self._newest = record.index
+            if type(record) is EntryHeader and record.index > self._highest_index:
+                self._highest_index = record.index
                 self._written.append((record.index, self._clock()))
 
     def force_new_cluster(self, index: Index) -> None:
-        """Forget the writes after this entry: a new cluster uses their indexes again."""
-        self._newest = index
+        """Discard the recorded writes, because the new cluster reuses the indexes after `index`."""
+        self._highest_index = index
         self._written.clear()
 
-    def committed(self, index: Index) -> None:
+    def on_committed(self, index: Index) -> None:
         written = self._written
         while written and written[0][0] < index:
             written.popleft()
@@ -91,9 +94,9 @@ class LeaderStalls:
 
 
 class Deadlines:
-    """All pending checks, ordered by time."""
+    """A priority queue of the pending checks, ordered by deadline."""
 
-    def __init__(self, clock: Callable[[], Instant], stalls: LeaderStalls) -> None:
+    def __init__(self, clock: Callable[[], Instant], stalls: LeaderStallDetector) -> None:
         self._clock = clock
         self._stalls = stalls
         self._count = 0
@@ -105,24 +108,24 @@ class Deadlines:
         self.next: Instant = NEVER
         """The time of the next check."""
 
-    def expect(self, invariant: Invariant, key: str, within: Duration) -> None:
-        """Schedule a check after this time, unless it is already scheduled."""
+    def schedule(self, invariant: Invariant, key: str, delay: Duration) -> None:
+        """Schedule a call of `invariant.on_deadline(key)` after `delay`, unless one is pending."""
         if (invariant.name, key) not in self._expected:
-            self._push(self._clock() + within, invariant, key, within)
+            self._schedule_deadline_check(self._clock() + delay, invariant, key, delay)
 
     def cancel(self, invariant: Invariant, key: str) -> None:
         """Cancel a scheduled check."""
         self._expected.pop((invariant.name, key), None)
 
-    def expects(self, invariant: Invariant, key: str) -> bool:
-        """Return True if this check is scheduled."""
+    def is_scheduled(self, invariant: Invariant, key: str) -> bool:
+        """Return True if a deadline check is scheduled for this invariant and key."""
         return (invariant.name, key) in self._expected
 
-    def leader_changed(self) -> None:
-        """Use the new leader's log from now on."""
+    def on_leader_change(self) -> None:
+        """Stop waiting for the previous leader's entries to be committed."""
         self._written = None
 
-    def judge(self, log: FollowedLog) -> None:
+    def run_due_checks(self, log: TrackedLog) -> None:
         """Run all checks that are due. Called with the leader's log after each of its steps."""
         if self._written is None:
             self._written = log.last
@@ -134,16 +137,18 @@ class Deadlines:
             due, number, invariant, key, within = heappop(self._heap)
             if self._expected.get((invariant.name, key)) != number:
                 continue
-            earliest_overdue = self._stalls.earliest_overdue(due, within)
+            earliest_overdue = self._stalls.extend_deadline(due, within)
             if earliest_overdue > now:
-                self._push(earliest_overdue, invariant, key, within)
+                self._schedule_deadline_check(earliest_overdue, invariant, key, within)
                 continue
             del self._expected[invariant.name, key]
-            notify(invariant, invariant.on_deadline, key)
+            call_handler(invariant, invariant.on_deadline, key)
         self.next = self._heap[0][0] if self._heap else NEVER
 
-    def _push(self, due: Instant, invariant: Invariant, key: str, within: Duration) -> None:
+    def _schedule_deadline_check(
+        self, deadline: Instant, invariant: Invariant, key: str, time_limit: Duration
+    ) -> None:
         self._count += 1
         self._expected[invariant.name, key] = self._count
-        heappush(self._heap, (due, self._count, invariant, key, within))
+        heappush(self._heap, (deadline, self._count, invariant, key, time_limit))
         self.next = self._heap[0][0]

@@ -1,18 +1,18 @@
-"""Checks jobs: the number of their tasks, one task per slot or node, and the end of failed tasks.
+"""Checks that Swarm jobs respect their task limits and shut down their failed tasks.
 
-A job has at most as many tasks as completions are wanted, and runs at most `max_concurrent` of
-them. Each has a slot of its own, or a node of its own in a global job. A failed task is shut down,
-so that the restart policy can replace it.
+A job has at most `total_completions` tasks, and runs at most `max_concurrent` of them at a time.
+Each task has its own slot, or its own node in a global job. A failed task is shut down, so that the
+restart policy can replace it.
 
-Only tasks of the present iteration count, if they are complete or should become so. Jobs whose
-numbers were changed are not checked: Swarm subtracts unsigned numbers there, and may create one
-task too many.
+Only tasks of the current iteration count, if they are complete or desired to complete. Jobs whose
+limits were changed are not checked: Swarm subtracts unsigned integers in that case, and may create
+one task too many.
 
-When a manager leads for the second time, it runs the orchestrator of jobs twice (moby/moby#53632,
+A manager that becomes leader for the second time runs the job orchestrator twice (moby/moby#53632,
 #42742). Jobs are not checked from then on.
 
 Invariants:
-    I1. Work is O(changed), with a look at all tasks of a job that gets new ones.
+    I1. Work is O(changed), plus a scan of all tasks of a job that gets new tasks.
 
 Source: swarmkit manager/orchestrator/jobs.
 """
@@ -29,78 +29,92 @@ from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob
 from simswarm.swarm.store import Change
 
 TIME_LIMIT: Duration = 5 * SECOND
-"""The orchestrator needs less time to look at a job again."""
+"""Upper bound on the time that the job orchestrator needs to reconcile a job."""
 
 
 class JobsStayWithinLimits(HistoryInvariant):
-    """A job has no more tasks than completions are wanted, each with its own slot or node, and runs
-    no more of them at once than allowed. Failed tasks are shut down."""
+    """A job respects `total_completions` and `max_concurrent`, and shuts down its failed tasks.
+
+    Each of its tasks has its own slot or node.
+    """
 
     rule = "jobs stay within their limits"
     watched_kinds = (Task,)
 
-    def __init__(self, history: CommittedHistory, most_wins: Callable[[], int]) -> None:
-        """`most_wins` returns the highest number of elections that a single manager has won."""
+    def __init__(self, history: CommittedHistory, max_elections_won: Callable[[], int]) -> None:
+        """Create the invariant.
+
+        `max_elections_won` returns the highest number of elections that any manager has won.
+        """
         super().__init__(history)
-        self._most_wins = most_wins
+        self._most_wins = max_elections_won
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        grown: dict[str, None] = {}
+        grown_jobs: dict[str, None] = {}
         for task, old, is_deleted in self._history.task_changes:
             if task.job_iteration is None or is_deleted:
                 continue
             if _has_failed(task):
-                self._history.deadlines.expect(self, task.id, TIME_LIMIT)
-            if old is None and _is_counted(task) and self._job_of(task) is not None:
-                grown[task.service_id] = None
-        for id in grown:
-            self._check_limits(self._history.services[id])
+                self._history.deadlines.schedule(self, task.id, TIME_LIMIT)
+            if (
+                old is None
+                and _counts_toward_completions(task)
+                and self._find_checkable_job(task) is not None
+            ):
+                grown_jobs[task.service_id] = None
+        for id in grown_jobs:
+            self._check_job_task_limits(self._history.services[id])
 
     def on_deadline(self, key: str) -> None:
-        """Report a failed task that isn't shut down."""
+        """Report a violation if a job's failed task has not been marked for shutdown in time."""
         task = self._history.tasks.get(key)
-        if task is not None and _has_failed(task) and self._job_of(task) is not None:
+        if task is not None and _has_failed(task) and self._find_checkable_job(task) is not None:
             self.checked += 1
             self.fail(f"{describe(task)} has failed but is not shut down")
 
-    def _job_of(self, task: Task) -> Service | None:
-        """Return the task's job if it can be checked, and if this is its present iteration."""
+    def _find_checkable_job(self, task: Task) -> Service | None:
+        """Return the task's job, or None if the task is outdated or the job can't be checked."""
         job = self._history.services.get(task.service_id)
         if job is None or job.job is None or job.job.iteration != task.job_iteration:
             return None
         before = job.previous_spec
-        has_other_numbers = before is not None and before.mode != job.spec.mode
-        return None if has_other_numbers or self._most_wins() > 1 else job
+        has_changed_limits = before is not None and before.mode != job.spec.mode
+        return None if has_changed_limits or self._most_wins() > 1 else job
 
-    def _check_limits(self, job: Service) -> None:
-        """Check the number of tasks, and that no two share a slot, or a node in a global job."""
+    def _check_job_task_limits(self, job: Service) -> None:
+        """Check a job's task count against its limits, and that no two tasks share a slot.
+
+        In a global job, no two tasks may share a node.
+        """
         self.checked += 1
         name, mode = job.spec.name, job.spec.mode
         tasks = [
             task
-            for task in self._history.tasks_of(job.id)
-            if job.job is not None and task.job_iteration == job.job.iteration and _is_counted(task)
+            for task in self._history.get_service_tasks(job.id)
+            if job.job is not None
+            and task.job_iteration == job.job.iteration
+            and _counts_toward_completions(task)
         ]
-        taken: dict[str | int, Task] = {}
+        occupants: dict[str | int, Task] = {}
         for task in tasks:
             if is_desired(task):
                 place = task.node_id if isinstance(mode, GlobalJob) else task.slot
-                other = taken.setdefault(place, task)
+                other = occupants.setdefault(place, task)
                 if other is not task:
                     self.fail(f"{describe(task)} shares its slot or node with {describe(other)}")
         if not isinstance(mode, ReplicatedJob):
             return
         if len(tasks) > (limit := mode.total_completions):
             self.fail(f"job {name} has {len(tasks)} tasks but needs only {limit} completions")
-        at_once = sum(task.status.state != TaskState.COMPLETE for task in tasks)
-        if at_once > (limit := mode.max_concurrent):
-            self.fail(f"job {name} runs {at_once} tasks at once (limit {limit})")
+        concurrent = sum(task.status.state != TaskState.COMPLETE for task in tasks)
+        if concurrent > (limit := mode.max_concurrent):
+            self.fail(f"job {name} runs {concurrent} tasks concurrently; expected at most {limit}")
 
 
 def _has_failed(task: Task) -> bool:
-    """Return True if a task should complete but can't any more."""
+    """Return True if a job's task has terminated unsuccessfully and is not yet shut down."""
     return task.status.state > TaskState.COMPLETE == task.desired_state
 
 
-def _is_counted(task: Task) -> bool:
+def _counts_toward_completions(task: Task) -> bool:
     return task.status.state == TaskState.COMPLETE or is_desired(task)

@@ -1,20 +1,20 @@
-"""Checks what nodes do, by looking at the nodes themselves.
+"""Checks the invariants that depend on a node's local state rather than on the Raft store.
 
     containers start only once             a task that has ended is never started again
-    nodes forget deleted tasks             after a while
+    nodes forget deleted tasks             within `TIME_LIMIT`
     secrets only where needed              a node has a secret or config only while one of its tasks
                                            uses it
     nodes refuse only damaged disks        a node can read what it wrote, also after a crash
     only the leader runs control loops     else a service gets twice its tasks, at the latest when
                                            that manager leads again
 
-Managers can't notice these mistakes: they ignore states that go back, and never read a node's
+Managers can't detect these bugs: they ignore regressing task states, and never read a node's
 database. Secrets of cluster volumes may stay on every node that has had the volume; their removal
 isn't checked.
 
 Invariants:
-    I1. A started container costs O(1); a message with assignments at most a look at the tasks and
-        secrets of its node.
+    I1. A started container costs O(1); an assignments message costs at most a scan of the tasks
+        and secrets of its node.
 
 Source: swarmkit agent/task.go, agent/worker.go, agent/storage.go, dispatcher/assignments.go;
 swarmkit PR 639, PR 2938; moby/moby#53632: the orchestrator of jobs outlived its leadership.
@@ -28,26 +28,30 @@ from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInva
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.manager.work_queue import ControlLoop
 from simswarm.swarm.model.objects import (
     SecretOrConfigKey,
     Task,
     TaskState,
     Volume,
-    secrets_and_configs_of,
+    list_secrets_and_configs,
 )
 from simswarm.swarm.store import Change, Store
 
 TIME_LIMIT: Duration = MINUTE
-"""Longer than a session survives a broken network; a new session sends a node all its tasks. On a
-link with a delay of 14 s, the news of a removal takes half a minute, because it waits behind other
-messages."""
+"""The time within which a node must drop a deleted task.
+
+It is longer than a session survives a network failure, and a new session sends the node a full set
+of tasks. On a link with a latency of 14 s, a removal takes half a minute to arrive, because it is
+queued behind other messages.
+"""
 
 
 class ContainersStartOnce(HistoryInvariant):
     """A task's container is started at most once.
 
-    As in Docker, a node that shuts down in good order forgets its tasks. It runs one again if the
-    managers never heard of its start (swarmkit node/node.go, Stop; agent/agent.go, Leave).
+    As in Docker, a node that shuts down gracefully discards its tasks. It runs a task again if the
+    start was never reported to the managers (swarmkit node/node.go, Stop; agent/agent.go, Leave).
     """
 
     rule = "containers start only once"
@@ -60,16 +64,16 @@ class ContainersStartOnce(HistoryInvariant):
         self._stopping: set[str] = set()
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        """Forget deleted tasks: ids are never used again."""
+        """Stop tracking deleted tasks, whose ids are never reused."""
         for task in self._history.deleted:
             self._started.pop(task.id, None)
 
     def on_stopping(self, name: str) -> None:
-        """Note a node that begins to shut down in good order."""
+        """Record that a node has begun a graceful shutdown."""
         self._stopping.add(name)
 
-    def on_down(self, name: str) -> None:
-        """Forget the starts that nobody remembers once this node has ended."""
+    def on_node_down(self, name: str) -> None:
+        """Allow a gracefully stopped node to rerun tasks that it never reported as started."""
         if name not in self._stopping:
             return
         self._stopping.remove(name)
@@ -78,20 +82,20 @@ class ContainersStartOnce(HistoryInvariant):
             if node == name and task is not None and task.status.state < TaskState.STARTING:
                 del self._started[id]
 
-    def on_container(self, record: TraceRecord) -> None:
-        """Check a container event of an engine."""
+    def on_container_event(self, record: TraceRecord) -> None:
+        """Report a violation if a container event shows that a task was started twice."""
         if record.get("action") != "start":
             return
         self.checked += 1
         task = record.get("task")
         if task in self._started:
             name = f"{record.get('service')}.{record.get('slot')}"
-            self.fail(f"task {task} of {name} is started on {record.node} again")
+            self.fail(f"task {task} of {name} was started a second time, on {record.node}")
         self._started[task] = record.node
 
 
 class NodesRefuseOnlyDamagedDisks(HistoryInvariant):
-    """A node refuses its disk only after a fault has damaged it."""
+    """A node refuses to load its on-disk state only if an injected fault has corrupted it."""
 
     rule = "nodes refuse only damaged disks"
 
@@ -99,40 +103,45 @@ class NodesRefuseOnlyDamagedDisks(HistoryInvariant):
         super().__init__(history)
         self._damaged: set[str] = set()
 
-    def booted(self, *, is_restart: bool) -> None:
-        """Count a boot. The node may refuse its disk at once, or later, when it is unlocked."""
-        self.checked += is_restart
+    def on_boot(self, *, is_restart: bool) -> None:
+        """Increment the number of checks when a node restarts and must reload its state."""
+        if is_restart:
+            self.checked += 1
 
     def on_disk_fault(self, record: TraceRecord) -> None:
-        """Note a disk that a fault has damaged."""
+        """Record that an injected fault has corrupted a node's disk."""
         if record.get("corrupt"):
             self._damaged.add(record.node)
 
-    def on_refusal(self, record: TraceRecord) -> None:
-        """Check a node that refuses its disk."""
+    def on_state_load_refused(self, record: TraceRecord) -> None:
+        """Report a node that refuses to load its state although its disk was not corrupted."""
         if (name := record.node) not in self._damaged:
-            self.fail(f"{name} refuses its disk, which no fault damaged: {record.get('message')}")
+            self.fail(
+                f"{name} refused to load its state, although no fault corrupted its disk: "
+                f"{record.get('message')}"
+            )
 
-    def on_emptied(self, name: str) -> None:
-        """Note a disk that was lost, or whose node has left the swarm."""
+    def on_state_erased(self, name: str) -> None:
+        """Clear a node's corruption flag, because it has lost its disk or left the swarm."""
         self._damaged.discard(name)
 
 
 class NodesForgetDeletedTasks(HistoryInvariant):
-    """A node soon forgets deleted tasks."""
+    """An agent drops a deleted task from its local state within `TIME_LIMIT`."""
 
     rule = "nodes forget deleted tasks"
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._stale: dict[str, dict[str, Instant]] = {}
-        """Node id → deleted tasks that it still remembered, and when that was first seen."""
+        """Node id → the deleted tasks that its agent still has, and when each was first detected.
+        """
 
-    def assigned(self, name: str, agent: Agent) -> None:
-        """Check a node that has received new assignments."""
+    def on_assignments(self, name: str, agent: Agent) -> None:
+        """Check that an agent that has received assignments keeps no long-deleted tasks."""
         self.checked += 1
         history = self._history
-        if len(agent.tasks) <= history.count_on(agent.node_id):
+        if len(agent.tasks) <= history.count_tasks_on_node(agent.node_id):
             self._stale.pop(agent.node_id, None)
             return
         before, now = self._stale.get(agent.node_id, {}), history.now
@@ -144,7 +153,10 @@ class NodesForgetDeletedTasks(HistoryInvariant):
         self._stale[agent.node_id] = stale
         since = min(stale.values(), default=now)
         if now - since > TIME_LIMIT:
-            self.fail(f"{name} still remembers {len(stale)} tasks that were deleted long ago")
+            self.fail(
+                f"{name} still has {len(stale)} deleted tasks; "
+                f"expected it to drop them within {TIME_LIMIT / 1e9:g} s"
+            )
 
 
 class SecretsOnlyWhereNeeded(HistoryInvariant):
@@ -156,14 +168,16 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._entitled: dict[str, dict[SecretOrConfigKey, None]] = {}
-        """Node id → everything that tasks there have ever used. A message may still be under way,
-        even to a removed node."""
+        """Node id → all secrets and configs that its tasks have ever used.
+
+        Entries are never removed, because a message may still be in flight, even to a removed node.
+        """
         self._for_volumes: dict[str, dict[SecretOrConfigKey, None]] = {}
-        """Node id → everything that cluster volumes there have ever used."""
+        """Node id → all secrets that the cluster volumes on that node have ever used."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task, _, _ in self._history.task_changes:
-            if task.node_id and (needed := secrets_and_configs_of(task.spec)):
+            if task.node_id and (needed := list_secrets_and_configs(task.spec)):
                 self._entitled.setdefault(task.node_id, {}).update(dict.fromkeys(needed))
         for change in self._history.other_changes:
             if isinstance(change.object, Volume):
@@ -173,38 +187,38 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
                             "secret", secret.secret_id
                         ] = None
 
-    def assigned(self, name: str, agent: Agent) -> None:
-        """Check a node that has received new assignments."""
-        held = agent.secrets_and_configs
-        if not held:
+    def on_assignments(self, name: str, agent: Agent) -> None:
+        """Check that an agent holds only the secrets and configs that its tasks use."""
+        stored = agent.secrets_and_configs
+        if not stored:
             return
         self.checked += 1
         entitled = self._entitled.get(agent.node_id, {})
         for_volumes = self._for_volumes.get(agent.node_id, {})
-        used = {key: None for task in agent.tasks for key in secrets_and_configs_of(task.spec)}
-        for (kind, held_as), item in held.items():
-            id = held_as.partition(".")[0]  # SECRET.TASK: a driver provides it for one task only
+        used = {key: None for task in agent.tasks for key in list_secrets_and_configs(task.spec)}
+        for (kind, stored_id), item in stored.items():
+            id = stored_id.partition(".")[0]  # SECRET.TASK: a driver provides it for one task only
             if (kind, id) in for_volumes:
                 continue
-            shown = f"{kind} '{item.spec.name}'"
+            description = f"{kind} '{item.spec.name}'"
             if (kind, id) not in entitled:
-                self.fail(f"{name} got {shown}: no task there ever needed it")
+                self.fail(f"{name} received {description}, which none of its tasks ever used")
             elif (kind, id) not in used:
-                self.fail(f"{name} still has {shown}: no task there needs it")
+                self.fail(f"{name} still has {description}, which none of its tasks uses")
 
 
 class OnlyLeaderRunsControlLoops(HistoryInvariant):
-    """After a manager has lost leadership, no control loop watches its store."""
+    """Invariant: a manager stops its control loops when it loses leadership."""
 
     rule = "only the leader runs control loops"
 
-    def stepped_down(self, manager: str, store: Store) -> None:
-        """Check a manager that has just lost leadership."""
+    def on_step_down(self, manager: str, store: Store) -> None:
+        """Check that a manager that has just lost leadership has stopped its control loops."""
         self.checked += 1
-        left = [
-            str(getattr(watcher, "owner", ""))
-            for watcher in store.watchers
-            if hasattr(watcher, "on_timer")
+        running_loops = [
+            watcher.owner for watcher in store.watchers if isinstance(watcher, ControlLoop)
         ]
-        if left:
-            self.fail(f"{manager} is no longer the leader but still runs {', '.join(left)}")
+        if running_loops:
+            self.fail(
+                f"{manager} is no longer the leader but still runs {', '.join(running_loops)}"
+            )

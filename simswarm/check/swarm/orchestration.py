@@ -1,4 +1,4 @@
-"""Checks what managers write about tasks and nodes.
+"""Checks the changes that managers commit to task and node objects.
 
     tasks never change node or spec          and start as NEW, for an existing service
     object versions only increase            from entry to entry
@@ -7,11 +7,11 @@
     unavailable nodes lose their tasks       all when down, drained or removed, else those whose
                                              constraints the node no longer meets
     task history limit is respected          the oldest ended tasks of a slot are deleted
-    down nodes missed their heartbeats       three of them, under the present leader
+    down nodes missed their heartbeats       three of them, under the current leader
     certificates are renewed in batches      of at most 30 nodes
 
 Invariants:
-    I1. Work is O(changed), with a look at one slot for each new or deleted task.
+    I1. Work is O(changed), plus a scan of one slot for each new or deleted task.
 
 Source: swarmkit design/task_model.md, manager/orchestrator/taskreaper, manager/dispatcher.
 """
@@ -26,13 +26,13 @@ from simswarm.check.swarm.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    compute_min_timer_delay,
+    get_slot_key,
     is_desired,
     is_up_and_undrained,
     occupies_node,
-    slot_of,
-    wait_of_fast_clock,
 )
-from simswarm.check.swarm.placement import first_unmet
+from simswarm.check.swarm.placement import find_unmet_constraint
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.model.objects import (
@@ -49,13 +49,16 @@ from simswarm.swarm.model.specs import Availability, Replicated
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 
 TIME_LIMIT: Duration = 5 * SECOND
-"""Longer than any batch of changes takes."""
+"""Upper bound on the time that the leader needs to commit a batch of changes."""
 EPSILON: Duration = 500 * MILLISECOND
 """The dispatcher varies heartbeat periods at random by up to this much, as in swarmkit."""
 MISSED_HEARTBEATS = 3
 """Number of heartbeat periods without a heartbeat after which a node is down."""
 MAX_RENEWALS = 30
-"""Source: swarmkit ca/reconciler.go IssuanceStateRotateMaxBatchSize."""
+"""Maximum number of nodes marked for certificate rotation in one batch.
+
+Source: swarmkit ca/reconciler.go IssuanceStateRotateMaxBatchSize.
+"""
 
 
 class TasksKeepNodeAndSpec(HistoryInvariant):
@@ -68,51 +71,60 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
         for task, old, is_deleted in self._history.task_changes:
             if not is_deleted:
                 self.checked += 1
-                wrong = self._invalid_creation(task) if old is None else _invalid_change(task, old)
-                if wrong:
-                    self.fail(f"{describe(task)} {wrong}")
+                problem = (
+                    self._find_invalid_task_creation(task)
+                    if old is None
+                    else _find_invalid_task_change(task, old)
+                )
+                if problem:
+                    self.fail(f"{describe(task)} {problem}")
 
-    def _invalid_creation(self, task: Task) -> str:
+    def _find_invalid_task_creation(self, task: Task) -> str:
         if task.status.state != TaskState.NEW:
-            return f"is created as {STATE_NAMES[task.status.state]}"
+            return f"was created in state {STATE_NAMES[task.status.state]}; expected new"
         if task.service_id and task.service_id not in self._history.services:
-            return "is created for a service that doesn't exist"
+            return "was created for a service that doesn't exist"
         return ""
 
 
-def _invalid_change(task: Task, old: Task) -> str:
+def _find_invalid_task_change(task: Task, old: Task) -> str:
     state = task.status.state
     if old.node_id and task.node_id != old.node_id:
-        return "moved to another node"
+        return "was moved to another node"
     if task.spec != old.spec:
-        return "got another spec"
+        return "had its spec changed, although task specs are immutable"
     if state == TaskState.REMOVE:
-        return "reports REMOVE, which is only a desired state"
+        return "has the state REMOVE, which is valid only as a desired state"
     if not task.node_id and TaskState.ASSIGNED <= state <= TaskState.COMPLETE:
         return f"is {STATE_NAMES[state]} without a node"
     return ""
 
 
 class VersionsOnlyIncrease(HistoryInvariant):
-    """Every change gives an object a higher version."""
+    """Invariant: every update of a store object increases the object's version."""
 
     rule = "object versions only increase"
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        seen: dict[str, None] = {}
+        changed_ids: dict[str, None] = {}
         for change in changes:
             item = change.object
-            if isinstance(change, Updated) and item.id not in seen:
+            if isinstance(change, Updated) and item.id not in changed_ids:
                 self.checked += 1
                 if item.meta.version <= change.old.meta.version:
-                    versions = f"{item.meta.version} after {change.old.meta.version}"
-                    self.fail(f"{type(item).__name__} {item.id}: {versions}")
-            seen[item.id] = None
+                    versions = f"from {change.old.meta.version} to {item.meta.version}"
+                    self.fail(
+                        f"the version of {type(item).__name__} {item.id} went {versions}; "
+                        "expected it to increase"
+                    )
+            changed_ids[item.id] = None
 
 
 class RunningTasksAreNotDeleted(HistoryInvariant):
-    """A running task isn't deleted unless it was told to stop, nor while its slot has another task:
-    its node would seem to have room."""
+    """A running task is deleted only after it was marked for shutdown and its slot is unused.
+
+    Otherwise the scheduler would overestimate the free capacity of the task's node.
+    """
 
     rule = "running tasks are not deleted"
     watched_kinds = (Task,)
@@ -120,57 +132,62 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._reused: dict[SlotKey, Instant] = {}
-        """Slot → the time at which it got a new task after it had been given up, oldest first."""
+        """Slot → the time at which it got a new task after being abandoned; oldest first."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
         for task, old, is_deleted in history.task_changes:
             if not is_deleted:
                 if old is None:
-                    self._follow(task)
+                    self._track_slot_reuse(task)
                 continue
             self.checked += 1
             if (
                 occupies_node(task)
                 and task.node_id in history.nodes
                 and task.service_id in history.services
-                and self._is_needed(task)
+                and self._is_task_still_needed(task)
             ):
                 state = STATE_NAMES[task.status.state]
-                self.fail(f"{describe(task)} is deleted while it is {state}")
+                self.fail(f"{describe(task)} was deleted while it was still {state}")
 
-    def _follow(self, new: Task) -> None:
-        """Remember slots that are used again. Swarm deletes an abandoned slot with all its tasks,
-        whatever their state, even if the slot gets a new task at that moment."""
-        slot, reused = slot_of(new), self._reused
-        others = self._history.slot_siblings(new)
+    def _track_slot_reuse(self, new_task: Task) -> None:
+        """Record when a new task is created in a slot whose other tasks are all shut down.
+
+        Swarm deletes all tasks of an abandoned slot regardless of their state, even if the slot
+        gets a new task at the same moment.
+        """
+        slot, reused = get_slot_key(new_task), self._reused
+        others = self._history.get_slot_siblings(new_task)
         if others and not any(map(is_desired, others)):
             reused.pop(slot, None)
             reused[slot] = self._history.now
-        while reused and not self._is_fresh(first := next(iter(reused))):
+        while reused and not self._was_recently_reused(first := next(iter(reused))):
             del reused[first]
 
-    def _is_fresh(self, slot: SlotKey) -> bool:
-        """Return True if a slot got its new task so recently that a manager may not have considered
-        it yet when it decided to delete the slot's old tasks."""
+    def _was_recently_reused(self, slot: SlotKey) -> bool:
+        """Return True if a slot was reused so recently that its cleanup may still be pending."""
         reused = self._reused.get(slot)
-        return reused is not None and not self._history.is_past(reused + RACE_WINDOW)
+        return reused is not None and not self._history.has_deadline_passed(reused + RACE_WINDOW)
 
-    def _is_needed(self, task: Task) -> bool:
+    def _is_task_still_needed(self, task: Task) -> bool:
         if is_desired(task):
             return True
-        slot = slot_of(task)
+        slot = get_slot_key(task)
         # a new iteration of a job abandons the slots of the last one
-        lives_on = any(
+        is_slot_in_use = any(
             is_desired(other) and other.job_iteration == task.job_iteration
-            for other in self._history.tasks_in(slot)
+            for other in self._history.get_slot_tasks(slot)
         )
-        return lives_on and not self._is_fresh(slot)
+        return is_slot_in_use and not self._was_recently_reused(slot)
 
 
 class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
-    """Scaling down removes no running task while another one has no node. Then it takes tasks from
-    the most crowded nodes: first those that don't run yet, then those with the highest slots."""
+    """Scaling down removes unassigned tasks before running tasks.
+
+    It then removes tasks from the most loaded nodes: first tasks that aren't running yet, then
+    those with the highest slot numbers.
+    """
 
     rule = "scale-down prefers unassigned tasks"
     watched_kinds = (Task,)
@@ -188,60 +205,75 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
                 removed[task.service_id] = task
         for service_id, task in removed.items():
             self.checked += 1
-            left = [
+            remaining = [
                 other
-                for other in history.tasks_of(service_id)
+                for other in history.get_service_tasks(service_id)
                 if other.desired_state <= TaskState.RUNNING
             ]
             # with start-first, a slot may have a pending task beside a running one
-            placed = {other.slot: None for other in left if other.node_id}
-            if any(other.slot not in placed for other in left):
-                self.fail(f"{describe(task)} is removed, but one without a node stays")
+            placed = {other.slot: None for other in remaining if other.node_id}
+            if any(other.slot not in placed for other in remaining):
+                self.fail(f"{describe(task)} was removed, although an unassigned task remains")
         for service_id in removed:
             new = {task.id for task in history.created}
-            self._check_order(history.services[service_id], new)
+            self._check_removal_order(history.services[service_id], new)
 
-    def _check_order(self, service: Service, new: Container[str]) -> None:
-        """Check the order in which slots were removed, by their tasks before this entry."""
+    def _check_removal_order(self, service: Service, new_task_ids: Container[str]) -> None:
+        """Check that a scale-down removed tasks in the order that Swarm specifies."""
         history, slots = self._history, dict[int, list[Task]]()
-        for task in history.tasks_of(service.id):
-            if task.id not in new and history.before(task).desired_state <= TaskState.RUNNING:
+        for task in history.get_service_tasks(service.id):
+            if (
+                task.id not in new_task_ids
+                and history.get_previous_version(task).desired_state <= TaskState.RUNNING
+            ):
                 slots.setdefault(task.slot, []).append(task)
-        stay: dict[str, list[tuple[bool, int]]] = {}
-        go: dict[str, list[tuple[bool, int]]] = {}
+        kept: dict[str, list[tuple[bool, int]]] = {}
+        removed_ranks: dict[str, list[tuple[bool, int]]] = {}
         for number, tasks in slots.items():
-            gone = tasks[0].desired_state == TaskState.REMOVE
-            old = history.before(tasks[0])
+            is_removed = tasks[0].desired_state == TaskState.REMOVE
+            old = history.get_previous_version(tasks[0])
             if len(tasks) == 1 and old.node_id:
                 rank = old.status.state != TaskState.RUNNING, number
-                (go if gone else stay).setdefault(old.node_id, []).append(rank)
-        left = sum(tasks[0].desired_state != TaskState.REMOVE for tasks in slots.values())
+                (removed_ranks if is_removed else kept).setdefault(old.node_id, []).append(rank)
+        remaining = sum(tasks[0].desired_state != TaskState.REMOVE for tasks in slots.values())
         mode = service.spec.mode
-        if not go or not isinstance(mode, Replicated) or left != mode.replicas:
+        if not removed_ranks or not isinstance(mode, Replicated) or remaining != mode.replicas:
             return  # the next entry removes more
         name = service.spec.name
-        if any(max(stay.get(node, [(False, 0)])) > min(ranks) for node, ranks in go.items()):
-            self.fail(f"{name} loses a task that should outlive another one on its node")
-        most = max(map(len, stay.values()), default=0)
-        fewest = min(len(stay.get(node, ())) for node in go)
+        if any(
+            max(kept.get(node, [(False, 0)])) > min(ranks) for node, ranks in removed_ranks.items()
+        ):
+            self.fail(
+                f"scaling down {name} removed the wrong task from a node; "
+                "expected non-running tasks first, then the highest slots"
+            )
+        most = max(map(len, kept.values()), default=0)
+        fewest = min(len(kept.get(node, ())) for node in removed_ranks)
         if most > fewest + 1:
             self.fail(
-                f"{name} keeps {most} tasks on one node and loses some on another with {fewest}"
+                f"scaling down {name} kept {most} tasks on one node, "
+                f"but reduced another node to {fewest}"
             )
 
 
 class UnavailableNodesLoseTheirTasks(HistoryInvariant):
-    """A node that is down, drained or removed, or no longer meets a service's constraints, soon
-    loses its tasks. Unfinished tasks of a removed node are orphaned at once."""
+    """Tasks are shut down promptly if their node is down, drained, removed or no longer eligible.
+
+    A node is no longer eligible if it violates the service's constraints. Unfinished tasks of a
+    removed node are orphaned immediately.
+    """
 
     rule = "unavailable nodes lose their tasks"
     watched_kinds = (Node,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._present: dict[str, set[str]] = {}
-        """Node id → its tasks at its last change. Only a change enforces constraints, and a task
-        that comes later is placed by those of its own spec, which may be outdated."""
+        self._tasks_at_change: dict[str, set[str]] = {}
+        """Node id → the ids of its tasks at the node's last change.
+
+        Swarm enforces constraints only when a node changes. A task that is assigned later is placed
+        by the constraints in its own spec, which may be outdated.
+        """
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
@@ -249,38 +281,42 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
         for change in self._history.other_changes:
             if not isinstance(change, Created) and isinstance(change.object, Node):
                 id = change.object.id
-                self._present[id] = {task.id for task in self._history.tasks_on(id)}
+                self._tasks_at_change[id] = {
+                    task.id for task in self._history.get_active_node_tasks(id)
+                }
                 deadlines.cancel(self, id)
-                deadlines.expect(self, id, TIME_LIMIT)
+                deadlines.schedule(self, id, TIME_LIMIT)
             if isinstance(change, Deleted) and isinstance(change.object, Node):
                 self.checked += 1
-                for task in self._history.tasks_on(change.object.id):
-                    message = f"{describe(task)} is not orphaned with its node {change.object.name}"
-                    self.fail(message)
+                for task in self._history.get_active_node_tasks(change.object.id):
+                    self.fail(
+                        f"{describe(task)} was not marked as orphaned "
+                        f"when its node {change.object.name} was removed"
+                    )
 
     def on_deadline(self, key: str) -> None:
-        """Check the tasks on a node that has changed."""
-        node, present = self._history.nodes.get(key), self._present.pop(key, set())
+        """Check that a changed node no longer has tasks that it is not eligible to run."""
+        node, tasks_at_change = self._history.nodes.get(key), self._tasks_at_change.pop(key, set())
         if node is None:
-            self._check_removed(key)
+            self._check_removed_node(key)
         elif node.spec.availability != Availability.PAUSE:
-            self._check(node, present)
+            self._check_unavailable_node(node, tasks_at_change)
 
-    def _check_removed(self, node_id: str) -> None:
-        for task in self._history.all_tasks_on(node_id):
+    def _check_removed_node(self, node_id: str) -> None:
+        for task in self._history.get_all_node_tasks(node_id):
             service = self._history.services.get(task.service_id)
             if service is None or service.job is not None:
                 continue
             self.checked += 1
             # an update of a global service may create a task for a node after its removal
             if task.desired_state == TaskState.RUNNING and task.status.state > TaskState.PENDING:
-                self.fail(f"{describe(task)} should still run on a removed node")
+                self.fail(f"{describe(task)} is still set to run on a removed node")
 
-    def _check(self, node: Node, present: set[str]) -> None:
-        there = self._history.all_tasks_on(node.id)
-        if any(task.generic and is_desired(task) for task in there):
-            return  # Docker 20.10 may stop looking at the first of these, even if it has finished
-        for task in self._history.tasks_on(node.id):
+    def _check_unavailable_node(self, node: Node, tasks_at_change: set[str]) -> None:
+        node_tasks = self._history.get_all_node_tasks(node.id)
+        if any(task.generic and is_desired(task) for task in node_tasks):
+            return  # Docker 20.10 may stop checking at the first such task, even if it has ended
+        for task in self._history.get_active_node_tasks(node.id):
             service = self._history.services.get(task.service_id)
             newer = service is not None and service.meta.version >= node.meta.version
             if service is None or newer or not is_desired(task):
@@ -288,17 +324,19 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             if task.desired_state < TaskState.RUNNING:
                 continue  # a replacement that waits for its restart delay; replaced after it
             self.checked += 1
-            unmet = first_unmet(service.spec.task.placement.constraints, node)
-            why = f"doesn't meet {unmet}" if unmet is not None and task.id in present else ""
+            unmet = find_unmet_constraint(service.spec.task.placement.constraints, node)
+            reason = ""
+            if unmet is not None and task.id in tasks_at_change:
+                reason = f"violates the constraint {unmet}"
             if not is_up_and_undrained(node):
                 # Swarm's orchestrator of jobs ignores changes of nodes
-                why = "is down or drained" if service.job is None else ""
-            if why:
-                self.fail(f"{describe(task)} stays on {node.name}, which {why}")
+                reason = "is down or drained" if service.job is None else ""
+            if reason:
+                self.fail(f"{describe(task)} is still on {node.name}, which {reason}")
 
 
-class _Surplus(NamedTuple):
-    """The ended tasks that a slot had when it got a new one, if they exceeded the limit."""
+class _ExcessTaskHistory(NamedTuple):
+    """A slot's terminated tasks, recorded when they exceed the task history limit."""
 
     service_id: str
     ended: list[str]
@@ -307,10 +345,11 @@ class _Surplus(NamedTuple):
 
 
 class HistoryLimitIsRespected(HistoryInvariant):
-    """A slot's ended tasks beyond the history limit are deleted when it gets a new task.
+    """Invariant: when a slot gets a new task, its task history is pruned to the limit.
 
-    Only the leader that has created the task knows that the slot is due. Until the next task is
-    created, a slot keeps what an earlier leader or a higher limit has left, and what ends later.
+    Only the leader that created the new task schedules this cleanup. Until the next task is
+    created, a slot may keep tasks from an earlier leader or a higher limit, and tasks that ended
+    later.
     """
 
     rule = "task history limit is respected"
@@ -318,37 +357,43 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._due: dict[str, _Surplus] = {}
-        """By the id of the new task."""
+        self._due: dict[str, _ExcessTaskHistory] = {}
+        """New task's id → the surplus that its slot had when that task was created."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
         if history.other_changes:
             self._due = {
-                id: due for id, due in self._due.items() if self._limit(due.service_id) == due.limit
+                id: due
+                for id, due in self._due.items()
+                if self._get_history_limit(due.service_id) == due.limit
             }
         for task in history.created:
-            if (limit := self._limit(task.service_id)) < 0:
+            if (limit := self._get_history_limit(task.service_id)) < 0:
                 continue
             self.checked += 1
-            in_slot = history.tasks_in(slot_of(task))
+            in_slot = history.get_slot_tasks(get_slot_key(task))
             ended = [other.id for other in in_slot if other.status.state > TaskState.RUNNING]
             if len(ended) > limit:
-                self._due[task.id] = _Surplus(task.service_id, ended, limit, history.leadership)
-                history.deadlines.expect(self, task.id, TIME_LIMIT)
+                self._due[task.id] = _ExcessTaskHistory(
+                    task.service_id, ended, limit, history.leadership
+                )
+                history.deadlines.schedule(self, task.id, TIME_LIMIT)
 
     def on_deadline(self, key: str) -> None:
-        """Report a slot that still has too many of the tasks that had ended before this one."""
+        """Report a violation if a slot's task history was not pruned to the limit in time."""
         history, due = self._history, self._due.pop(key, None)
         if due is None or due.leadership != history.elections():
             return
-        left = sum(id in history.tasks for id in due.ended)
-        if left > due.limit:
+        remaining = sum(id in history.tasks for id in due.ended)
+        if remaining > due.limit:
             name = history.services[due.service_id].spec.name
-            self.fail(f"a slot of {name} has {left} ended tasks (limit {due.limit})")
+            self.fail(
+                f"a slot of {name} keeps {remaining} ended tasks; expected at most {due.limit}"
+            )
 
-    def _limit(self, service_id: str) -> int:
-        """Return the history limit of a service; negative if it has none."""
+    def _get_history_limit(self, service_id: str) -> int:
+        """Return a service's task history limit, or a negative number if it is unlimited."""
         service, cluster = self._history.services.get(service_id), self._history.cluster
         if service is None or service.job is not None or cluster is None:
             return -1
@@ -359,8 +404,7 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
 
 class DownNodesMissedHeartbeats(HistoryInvariant):
-    """A node is marked down only after the present leader has missed its heartbeats for long
-    enough."""
+    """A node is marked down only after the current leader has missed three of its heartbeats."""
 
     rule = "down nodes missed their heartbeats"
     watched_kinds = (Node, Cluster)
@@ -369,21 +413,24 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
         super().__init__(history)
         self._leadership = history.leadership
         self._period: Duration = 5 * SECOND
-        self._shortest = self._period
-        """The shortest period under this leader: a new one moves no deadline that is set (swarmkit
-        manager/dispatcher/nodes.go, updatePeriod)."""
+        self._shortest_period = self._period
+        """The shortest heartbeat period under this leader.
 
-    def _follow_period(self) -> None:
+        Changing the period doesn't move existing deadlines (swarmkit manager/dispatcher/nodes.go,
+        updatePeriod).
+        """
+
+    def _update_heartbeat_period(self) -> None:
         history = self._history
         if self._leadership != history.leadership:
-            self._leadership, self._shortest = history.leadership, self._period
+            self._leadership, self._shortest_period = history.leadership, self._period
         if history.cluster is not None:
             self._period = history.cluster.spec.dispatcher_heartbeat
-        self._shortest = min(self._shortest, self._period)
+        self._shortest_period = min(self._shortest_period, self._period)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        self._follow_period()
-        history, period = self._history, self._shortest
+        self._update_heartbeat_period()
+        history, period = self._history, self._shortest_period
         for change in history.other_changes:
             node = change.object
             if not isinstance(change, Updated) or not isinstance(node, Node):
@@ -393,15 +440,20 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
             if node.status.state != NodeState.DOWN or old.status.state == NodeState.DOWN:
                 continue
             self.checked += 1
-            missed = wait_of_fast_clock(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
+            min_silence = compute_min_timer_delay(
+                MISSED_HEARTBEATS * max(period - EPSILON, period // 2)
+            )
             # a leader from before the beginning of the run may have missed heartbeats then
-            if history.led_since and history.now - history.led_since < missed:
-                led = (history.now - history.led_since) / 1e9
-                self.fail(f"{node.name} is marked down by a leader elected {led:.1f} s ago")
+            if history.led_since and history.now - history.led_since < min_silence:
+                leader_age = (history.now - history.led_since) / 1e9
+                self.fail(
+                    f"{node.name} was marked down {leader_age:.1f} s after the leader's election; "
+                    f"expected at least {min_silence / 1e9:.1f} s of missed heartbeats"
+                )
 
 
 class CertificatesAreRenewedInBatches(HistoryInvariant):
-    """No entry tells more than 30 nodes to renew their certificates."""
+    """A single Raft entry marks at most 30 nodes for certificate rotation."""
 
     rule = "certificates are renewed in batches"
 
@@ -411,15 +463,18 @@ class CertificatesAreRenewedInBatches(HistoryInvariant):
         self.checked += 1
         notified = sum(
             isinstance(change, Updated)
-            and _must_renew(change.object)
-            and not _must_renew(change.old)
+            and _is_marked_for_rotation(change.object)
+            and not _is_marked_for_rotation(change.old)
             for change in self._history.other_changes
         )
         if notified > MAX_RENEWALS:
-            self.fail(f"{notified} nodes are told at once to renew their certificates")
+            self.fail(
+                f"{notified} nodes were marked for certificate rotation in one batch; "
+                f"expected at most {MAX_RENEWALS}"
+            )
 
 
-def _must_renew(item: object) -> bool:
-    """Return True for a node that is told to renew its certificate."""
+def _is_marked_for_rotation(item: object) -> bool:
+    """Return True if the object is a node that is marked for certificate rotation."""
     certificate = item.certificate if isinstance(item, Node) else None
     return certificate is not None and certificate.state is Issuance.ROTATE

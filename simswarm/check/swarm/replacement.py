@@ -1,4 +1,4 @@
-"""Checks when tasks are replaced: for a reason, always if needed, not too often and not too early.
+"""Checks that task replacements are justified, and follow the restart policy and its delay.
 
     a task fails        → it is shut down; a replacement (READY) starts after the restart delay
     a task is outdated  → it is shut down; a replacement starts when the old task has stopped, after
@@ -8,12 +8,12 @@ A replacement is created in the same entry that shuts its predecessor down. A ne
 the delay but no longer waits for the old task's end, as in swarmkit.
 
 Invariants:
-    I1. A task that is new or shut down costs a look at its slot. Only a changed node, a rejected
-        task and the start of an update cost more: a look at all waiting replacements, at the node's
-        tasks, and at the service's.
+    I1. A task that is new or shut down costs a scan of its slot. Only three events cost more: a
+        node change scans all waiting replacements, a rejection scans the node's tasks, and the
+        start of an update scans the service's tasks.
 
 Source: swarmkit manager/orchestrator/restart/restart.go, update/updater.go.
-Not here: the number of tasks in a slot (`tasks.py`), parallelism of updates (`updates.py`).
+The number of tasks per slot is checked in `tasks.py`, and update parallelism in `updates.py`.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ from simswarm.check.swarm.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    compute_min_timer_delay,
+    get_slot_key,
     is_desired,
     is_up_and_undrained,
-    slot_of,
-    wait_of_fast_clock,
 )
-from simswarm.check.swarm.placement import first_unmet
+from simswarm.check.swarm.placement import find_unmet_constraint
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
@@ -69,7 +69,7 @@ def is_updating(service: Service) -> bool:
 
 
 class Replacement:
-    """A new task, and the tasks of its slot that the same entry shuts down."""
+    """A replacement task, with the old tasks and the restart delay that it must wait for."""
 
     def __init__(self, new: Task, old: Sequence[Task], history: CommittedHistory) -> None:
         self.new = new
@@ -77,50 +77,57 @@ class Replacement:
         """The old tasks that must stop first. Swarm doesn't wait for tasks on a lost node."""
         self.since: Instant = history.now
         self.leadership = history.leadership
-        others = (task for task in history.tasks_in(slot_of(new)) if task.id != new.id)
-        crowded = any(is_desired(task) for task in others)
-        # An updater starts its tasks at once, even if the update is over when they are written:
+        others = (task for task in history.get_slot_tasks(get_slot_key(new)) if task.id != new.id)
+        has_live_sibling = any(is_desired(task) for task in others)
+        # An updater starts its tasks at once, even if the update has ended when they are written:
         # tasks of another spec and, in a slot with several tasks, the one that it keeps.
-        updated = any(task.spec != new.spec for task in old)
-        self.delay = 0 if crowded or updated else _delay(history, old[0])
+        is_update = any(task.spec != new.spec for task in old)
+        self.delay = 0 if has_live_sibling or is_update else _compute_restart_delay(history, old[0])
 
 
 def is_lost(history: CommittedHistory, task: Task) -> bool:
-    """Return True if a task's node is down or gone, so that Swarm doesn't wait for its end."""
+    """Return True if the node that a task is assigned to is down or has been removed."""
     node = history.nodes.get(task.node_id)
     return bool(task.node_id) and (node is None or node.status.state == NodeState.DOWN)
 
 
-def _delay(history: CommittedHistory, old: Task) -> Duration:
-    """Return the restart delay after the end of a task: 0 if its node is drained, or if the task
-    was stopped on a node that is still up."""
-    node = history.nodes.get(old.node_id)
-    lost = bool(old.node_id) and not is_up_and_undrained(node)
+def _compute_restart_delay(history: CommittedHistory, old_task: Task) -> Duration:
+    """Return the restart delay that applies to the replacement of a task.
+
+    The delay is 0 if the task's node is drained, or if the task was stopped on a node that is still
+    up.
+    """
+    node = history.nodes.get(old_task.node_id)
+    lost = bool(old_task.node_id) and not is_up_and_undrained(node)
     drained = node is not None and node.spec.availability == Availability.DRAIN
-    if drained or not (lost or old.status.state > TaskState.RUNNING):
+    if drained or not (lost or old_task.status.state > TaskState.RUNNING):
         return 0
-    return restart_delay(old)
+    return get_restart_delay(old_task)
 
 
-def restart_delay(task: Task) -> Duration:
+def get_restart_delay(task: Task) -> Duration:
     """Return the delay of a task's restart policy."""
     policy = task.spec.restart
     return DEFAULT_DELAY if policy is None or policy.delay is None else policy.delay
 
 
-def replacements(history: CommittedHistory) -> list[tuple[Task, list[Task]]]:
-    """Return the new tasks of this entry that replace others, each with the old tasks before this
-    entry."""
+def find_replacements(history: CommittedHistory) -> list[tuple[Task, list[Task]]]:
+    """Return (new task, replaced tasks) pairs for the latest committed Raft entry.
+
+    The replaced tasks are in their versions from before the entry.
+    """
     if not history.stopped:
         return []
     ended: dict[SlotKey, list[Task]] = {}
     for _, old in history.stopped:
-        ended.setdefault(slot_of(old), []).append(old)
-    return [(new, ended[slot_of(new)]) for new in history.created if slot_of(new) in ended]
+        ended.setdefault(get_slot_key(old), []).append(old)
+    return [
+        (new, ended[get_slot_key(new)]) for new in history.created if get_slot_key(new) in ended
+    ]
 
 
 class ReplacementsDoNotStartEarly(HistoryInvariant):
-    """A replacement starts after the restart delay, when its predecessor has stopped."""
+    """A replacement task starts only after the restart delay and after its predecessor stops."""
 
     rule = "replacements do not start early"
     watched_kinds = (Task, Node)
@@ -129,15 +136,15 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
         super().__init__(history)
         self._pending: dict[str, Replacement] = {}
         self._by_slot: dict[SlotKey, list[Replacement]] = {}
-        """The same replacements, by slot."""
+        """The pending replacements, indexed by slot."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        """Remember waiting replacements; check those that start."""
+        """Track pending replacements, and check each when it starts."""
         history = self._history
-        for new, replaced in replacements(history):
+        for new, replaced in find_replacements(history):
             if new.desired_state == TaskState.READY:
                 replacement = self._pending[new.id] = Replacement(new, replaced, history)
-                self._by_slot.setdefault(slot_of(new), []).append(replacement)
+                self._by_slot.setdefault(get_slot_key(new), []).append(replacement)
         if not self._pending:
             return
         if any(type(change.object) is Node for change in history.other_changes):
@@ -147,60 +154,66 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
                 ]
         for task, old, is_deleted in history.task_changes:
             if old is not None and not is_desired(task) and is_desired(old):
-                self._await_also(old)
+                self._add_possible_predecessor(old)
             if task.id not in self._pending:
                 continue
             if is_deleted or not is_desired(task):
-                self._take(task.id)
+                self._pop_pending_replacement(task.id)
             elif task.desired_state > TaskState.READY:
-                self._check(task, self._take(task.id))
+                self._check_start_time(task, self._pop_pending_replacement(task.id))
 
-    def _take(self, task_id: str) -> Replacement:
-        """Forget a waiting replacement and return it."""
+    def _pop_pending_replacement(self, task_id: str) -> Replacement:
+        """Remove and return a pending replacement."""
         replacement = self._pending.pop(task_id)
-        slot = slot_of(replacement.new)
+        slot = get_slot_key(replacement.new)
         self._by_slot[slot].remove(replacement)
         if not self._by_slot[slot]:
             del self._by_slot[slot]
         return replacement
 
-    def _await_also(self, old: Task) -> None:
-        """Allow the waiting task of a slot to start after `old` too: if an update keeps the waiting
-        task, the last task that the update stops takes its predecessor's place."""
-        for replacement in self._by_slot.get(slot_of(old), ()):
-            if replacement.awaited:
-                replacement.awaited = [*replacement.awaited, old]
+    def _add_possible_predecessor(self, stopped_task: Task) -> None:
+        """Record that the pending replacements in a stopped task's slot may wait for that task.
 
-    def _check(self, task: Task, replacement: Replacement) -> None:
+        If an update keeps a waiting task, that task waits for the last task that the update stops
+        instead of its original predecessor.
+        """
+        for replacement in self._by_slot.get(get_slot_key(stopped_task), ()):
+            if replacement.awaited:
+                replacement.awaited = [*replacement.awaited, stopped_task]
+
+    def _check_start_time(self, task: Task, replacement: Replacement) -> None:
         history = self._history
         same_leader = replacement.leadership == history.leadership
         self.checked += 1
         # clocks may jump and commits take time, so all measurements must agree
-        begun, delay = replacement.new.meta.created_at, replacement.delay
+        started_at, delay = replacement.new.meta.created_at, replacement.delay
         if not same_leader:  # a new leader counts the waiting task's delay from its last status
-            begun = min(begun, task.status.applied_at or task.status.timestamp)
-            delay = min(delay, restart_delay(task))
-        waited = max(history.now - replacement.since, task.meta.updated_at - begun)
+            started_at = min(started_at, task.status.applied_at or task.status.timestamp)
+            delay = min(delay, get_restart_delay(task))
+        waited = max(history.now - replacement.since, task.meta.updated_at - started_at)
         service = history.services.get(task.service_id)
-        if service is not None and not is_updating(service) and waited < wait_of_fast_clock(delay):
-            message = f"starts {waited / 1e9:.1f} s into its restart delay of {delay / 1e9:g} s"
+        if (
+            service is not None
+            and not is_updating(service)
+            and waited < compute_min_timer_delay(delay)
+        ):
+            message = f"started after {waited / 1e9:.1f} s; its restart delay is {delay / 1e9:g} s"
             self.fail(f"{describe(task)} {message}")
         if not same_leader:
             return
-        runs_on = bool(replacement.awaited) and all(
-            self._still_runs(old) for old in replacement.awaited
+        is_predecessor_running = bool(replacement.awaited) and all(
+            self._is_still_running(old) for old in replacement.awaited
         )
-        if waited < wait_of_fast_clock(TIME_LIMIT) and runs_on:
-            self.fail(f"{describe(task)} starts while its predecessor is still running")
+        if waited < compute_min_timer_delay(TIME_LIMIT) and is_predecessor_running:
+            self.fail(f"{describe(task)} started while its predecessor was still running")
 
-    def _still_runs(self, old: Task) -> bool:
-        task = self._history.tasks.get(old.id)
+    def _is_still_running(self, old_task: Task) -> bool:
+        task = self._history.tasks.get(old_task.id)
         return task is not None and task.status.state <= TaskState.RUNNING
 
 
 class RestartsFollowPolicy(HistoryInvariant):
-    """A slot is restarted no more often than its restart policy allows, and never with condition
-    `none`."""
+    """A slot is restarted only as often as the restart policy's condition and limit allow."""
 
     rule = "restarts follow the restart policy"
 
@@ -210,216 +223,240 @@ class RestartsFollowPolicy(HistoryInvariant):
         """Slot → spec version, and the times of its restarts."""
         self._elections = 0
 
-    def _forget_rolled_back(self) -> None:
-        """Forget the counts that a new leader doesn't recover. It looks only at a slot's highest
-        version, even after a rollback (swarmkit manager/orchestrator/taskinit, CheckTasks)."""
+    def _discard_unrecoverable_restart_counts(self) -> None:
+        """Discard the restart counts that a new leader doesn't recover.
+
+        A new leader considers only a slot's highest spec version, even after a rollback (swarmkit
+        manager/orchestrator/taskinit, CheckTasks).
+        """
         for task in (*self._history.tasks.values(), *self._history.deleted):
-            known = self._restarts.get(slot_of(task))
-            if known is not None and (task.spec_version or 0) > (known[0] or 0):
-                del self._restarts[slot_of(task)]
+            recorded = self._restarts.get(get_slot_key(task))
+            if recorded is not None and (task.spec_version or 0) > (recorded[0] or 0):
+                del self._restarts[get_slot_key(task)]
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         if self._elections != self._history.elections():
             self._elections = self._history.elections()
-            self._forget_rolled_back()
-        _forget_removed(self._restarts, self._history.other_changes)
-        for new, replaced in replacements(self._history):
+            self._discard_unrecoverable_restart_counts()
+        _discard_slots_of_removed_services(self._restarts, self._history.other_changes)
+        for new, replaced in find_replacements(self._history):
             policy = new.spec.restart
             service = self._history.services.get(new.service_id)
             if policy is None or service is None:
                 continue
             if service.job is not None and new.desired_state != TaskState.READY:
                 continue  # a job reuses the slots of tasks that were shut down: no restart
-            key = slot_of(new)
+            key = get_slot_key(new)
             if key in self._restarts and self._restarts[key][0] != new.spec_version:
                 del self._restarts[key]  # a rollback may restore the version, but not the count
             if is_updating(service) or len(replaced) != 1:
                 continue
             (old,) = replaced
             if old.spec_version == new.spec_version and not _should_restart(old):
-                self.fail(f"{describe(new)} replaces a task that its policy doesn't restart")
+                self.fail(f"{describe(new)} was created although the restart policy forbids it")
             # Swarm records the restarts of global jobs under a key that it never finds again
             if policy.max_attempts and not isinstance(service.spec.mode, GlobalJob):
-                self._check(new, old, policy)
+                self._check_restart_limit(new, old, policy)
 
-    def _check(self, new: Task, old: Task, policy: RestartPolicy) -> None:
+    def _check_restart_limit(self, new_task: Task, old_task: Task, policy: RestartPolicy) -> None:
         self.checked += 1
-        key, version = slot_of(new), new.spec_version
-        known, times = self._restarts.get(key, (version, []))
-        if known != version:
+        key, version = get_slot_key(new_task), new_task.spec_version
+        recorded, times = self._restarts.get(key, (version, []))
+        if recorded != version:
             times = []
-        if old.spec_version == version:  # the first task of a version isn't a restart
-            ended = old.status.applied_at or old.status.timestamp
+        if old_task.spec_version == version:  # the first task of a version isn't a restart
+            ended = old_task.status.applied_at or old_task.status.timestamp
             window = policy.window or 0
             counted = [at for at in times if not window or ended - window < at < ended]
             if len(counted) >= policy.max_attempts:
-                message = f"is restart {len(counted) + 1} of its slot"
-                message += f" (max_attempts {policy.max_attempts})"
-                self.fail(f"{describe(new)} {message}")
-            times = [*times, new.meta.created_at]
+                message = f"is restart number {len(counted) + 1} of its slot"
+                message += f", but max_attempts is {policy.max_attempts}"
+                self.fail(f"{describe(new_task)} {message}")
+            times = [*times, new_task.meta.created_at]
         self._restarts[key] = (version, times)
 
 
 class EndedTasksAreRestarted(HistoryInvariant):
-    """The entry that shuts down an ended task of a replicated service also creates its replacement,
-    unless the restart policy forbids it."""
+    """An ended task of a replicated service is replaced if the restart policy requires it.
+
+    The entry that shuts the task down must also create its replacement.
+    """
 
     rule = "ended tasks are restarted"
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._created: dict[SlotKey, list[tuple[Instant, Instant]]] = {}
-        """For policies with `max_attempts`: when each task was created, by the simulation's and the
-        leader's clock."""
+        """Slot → creation times of its tasks, as (simulation time, leader's wall time) pairs.
+
+        Only tasks whose policy has `max_attempts` are recorded.
+        """
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        _forget_removed(self._created, history.other_changes)
+        _discard_slots_of_removed_services(self._created, history.other_changes)
         for task, old, is_deleted in history.task_changes:
             if old is None:
                 if not is_deleted and task.spec.restart and task.spec.restart.max_attempts:
                     new = history.now, task.meta.created_at
-                    self._created.setdefault(slot_of(task), []).append(new)
+                    self._created.setdefault(get_slot_key(task), []).append(new)
             elif (
                 task.desired_state != old.desired_state
                 and task.desired_state == TaskState.SHUTDOWN
                 and is_desired(old)
                 and old.status.state > TaskState.RUNNING
             ):
-                self._check(task)
+                self._check_task_replaced(task)
 
-    def _check(self, task: Task) -> None:
+    def _check_task_replaced(self, task: Task) -> None:
         service = self._history.services.get(task.service_id)
         if service is None or not isinstance(service.spec.mode, Replicated):
             return
         self.checked += 1
-        slot = self._history.tasks_in(slot_of(task))
-        must_restart = _should_restart(task) and self._has_attempts(task)
+        slot = self._history.get_slot_tasks(get_slot_key(task))
+        must_restart = _should_restart(task) and self._has_restart_attempts_left(task)
         if must_restart and not any(map(is_desired, slot)):
             state = STATE_NAMES[task.status.state]
-            self.fail(f"{describe(task)} is {state}, and is not replaced")
+            self.fail(f"{describe(task)} ended as {state}, but no replacement was created")
 
-    def _has_attempts(self, ended: Task) -> bool:
-        """Return True if the policy surely allows another restart: count every task of the slot
-        that was created within the window by any clock. Swarm looks for the first such task and
-        counts all later ones, too: the leader's clock may have been set back since."""
-        policy = ended.spec.restart
+    def _has_restart_attempts_left(self, ended_task: Task) -> bool:
+        """Return True if the restart policy is certain to allow another restart.
+
+        This counts every task of the slot that was created within the window by either clock. Like
+        Swarm, it also counts all tasks after the first such task, because the leader's clock may
+        have been set back since.
+        """
+        policy = ended_task.spec.restart
         if policy is None or not policy.max_attempts:
             return True
-        stamped = ended.status.applied_at or ended.status.timestamp
-        window = policy.window or self._history.now + stamped
-        created = self._created.get(slot_of(ended), [])
+        ended_at = ended_task.status.applied_at or ended_task.status.timestamp
+        window = policy.window or self._history.now + ended_at
+        created = self._created.get(get_slot_key(ended_task), [])
         recent = dropwhile(
-            lambda new: self._history.now - new[0] > window and stamped - new[1] > window,
+            lambda new: self._history.now - new[0] > window and ended_at - new[1] > window,
             created,
         )
         return len(list(recent)) < policy.max_attempts
 
 
-def _forget_removed(by_slot: dict[SlotKey, T], changes: Sequence[Change]) -> None:
-    """Forget the slots of services that this entry removes."""
+def _discard_slots_of_removed_services(
+    by_slot: dict[SlotKey, T], changes: Sequence[Change]
+) -> None:
+    """Delete from `by_slot` the slots of the services that these changes remove."""
     for change in changes:
         if isinstance(change, Deleted) and isinstance(change.object, Service):
             for slot in [slot for slot in by_slot if slot[0] == change.object.id]:
                 del by_slot[slot]
 
 
-def _should_restart(ended: Task) -> bool:
-    """Return True if the policy asks for a restart, provided that an attempt is left."""
-    policy = ended.spec.restart
+def _should_restart(ended_task: Task) -> bool:
+    """Return True if a terminated task's restart condition requires a restart.
+
+    The policy's `max_attempts` is not considered.
+    """
+    policy = ended_task.spec.restart
     if policy is None:
         return True
     if policy.condition == RestartCondition.NONE:
         return False
-    return policy.condition == RestartCondition.ANY or ended.status.state != TaskState.COMPLETE
+    return policy.condition == RestartCondition.ANY or ended_task.status.state != TaskState.COMPLETE
 
 
 class NoReplacementWithoutReason(HistoryInvariant):
-    """A healthy task is replaced only if its spec or ports have changed, or if its node doesn't
-    meet new constraints. Managers reject a task only if its node or volume has become
-    unsuitable."""
+    """A healthy task is replaced only if its spec, ports or placement constraints require it.
+
+    Managers reject a running task only if its node or volume has become unsuitable.
+    """
 
     rule = "tasks are not replaced without reason"
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._began: dict[str, Instant] = {}
+        self._update_starts: dict[str, Instant] = {}
         """Service id → start of the update that may still be in progress."""
         self._unassigned: dict[str, frozenset[str]] = {}
-        """Service id → its tasks that had no node at that time."""
+        """Service id → its tasks that had no node when the update started."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
             item = change.object
             if type(item) is Service:
-                self._follow(item, gone=isinstance(change, Deleted))
+                self._track_update(item, is_deleted=isinstance(change, Deleted))
             elif type(item) is Task and type(change) is Created:
-                self._check(item)
+                self._check_replacement_justified(item)
         for task, old, _ in self._history.task_changes:
             if old is None or task.status.state != TaskState.REJECTED:
                 continue
             # nodes reject only tasks that they haven't started
             if TaskState.STARTING <= old.status.state <= TaskState.RUNNING:
-                self._check_rejected(task)
+                self._check_rejected_task(task)
 
-    def _check_rejected(self, task: Task) -> None:
-        """Check whether a rejected task could have stayed on its node."""
+    def _check_rejected_task(self, task: Task) -> None:
+        """Report a violation if a running task was rejected although its node is still eligible."""
         history = self._history
         node, service = history.nodes.get(task.node_id), history.services.get(task.service_id)
         if node is None or node.description is None or task.volumes:
             return
         placement = task.spec.placement if service is None else service.spec.task.placement
-        if first_unmet(placement.constraints, node) is not None:
+        if find_unmet_constraint(placement.constraints, node) is not None:
             return
         # ended tasks count as long as they were meant to run
-        there = [other for other in history.all_tasks_on(node.id) if is_desired(other)]
-        wanted, has = [other.spec.reservations for other in there], node.description.resources
-        if any(other.generic for other in there):
+        node_tasks = [other for other in history.get_all_node_tasks(node.id) if is_desired(other)]
+        reservations, capacity = (
+            [other.spec.reservations for other in node_tasks],
+            node.description.resources,
+        )
+        if any(other.generic for other in node_tasks):
             return  # Docker 20.10 rejects tasks with named resources that the node still has
         self.checked += 1
         if (
-            sum(reserved.nano_cpus for reserved in wanted) <= has.nano_cpus
-            and sum(reserved.memory_bytes for reserved in wanted) <= has.memory_bytes
+            sum(reserved.nano_cpus for reserved in reservations) <= capacity.nano_cpus
+            and sum(reserved.memory_bytes for reserved in reservations) <= capacity.memory_bytes
         ):
-            self.fail(f"{describe(task)} is rejected, though {node.name} is still suitable")
+            self.fail(f"{describe(task)} was rejected, although {node.name} is still eligible")
 
-    def _follow(self, service: Service, *, gone: bool) -> None:
-        """Note the start of an update. Writing an unchanged spec clears the status of an update in
-        progress."""
+    def _track_update(self, service: Service, *, is_deleted: bool) -> None:
+        """Record the start or the end of a service's update.
+
+        A missing status doesn't end the update, because writing an unchanged spec clears the status
+        of an update in progress.
+        """
         status = service.update_status
-        if status is not None and is_updating(service) and not gone:
+        if status is not None and is_updating(service) and not is_deleted:
             began = status.started_at or 0
-            if self._began.get(service.id) != began:
-                self._began[service.id] = began
+            if self._update_starts.get(service.id) != began:
+                self._update_starts[service.id] = began
                 waiting = (
-                    task.id for task in self._history.tasks_of(service.id) if not task.node_id
+                    task.id
+                    for task in self._history.get_service_tasks(service.id)
+                    if not task.node_id
                 )
                 self._unassigned[service.id] = frozenset(waiting)
-        elif status is not None or gone:
-            self._began.pop(service.id, None)
+        elif status is not None or is_deleted:
+            self._update_starts.pop(service.id, None)
             self._unassigned.pop(service.id, None)
 
-    def _check(self, new: Task) -> None:
+    def _check_replacement_justified(self, new_task: Task) -> None:
         history = self._history
-        wanted = [task for task in history.slot_siblings(new) if is_desired(task)]
-        if len(wanted) != 1 or wanted[0].status.state != TaskState.RUNNING:
+        live_tasks = [task for task in history.get_slot_siblings(new_task) if is_desired(task)]
+        if len(live_tasks) != 1 or live_tasks[0].status.state != TaskState.RUNNING:
             return
-        (old,) = wanted
-        if old.job_iteration != new.job_iteration:
+        (old,) = live_tasks
+        if old.job_iteration != new_task.job_iteration:
             return  # a changed job starts a new iteration
         node = history.nodes.get(old.node_id)
-        if node is None or not history.was_up_for_a_while(old.node_id):
+        if node is None or not history.is_stably_available(old.node_id):
             return
-        began = self._began.get(new.service_id)
+        began = self._update_starts.get(new_task.service_id)
         if began is not None and (
-            old.meta.created_at >= began or old.id in self._unassigned[new.service_id]
+            old.meta.created_at >= began or old.id in self._unassigned[new_task.service_id]
         ):
-            # An updater uses the slots as they were when it began. So it replaces again what others
-            # have replaced since (start-first), and tasks that had no node when it began.
+            # An updater works on a snapshot of the slots from its start. It thus also replaces
+            # tasks that were created since (start-first), and tasks that had no node at that time.
             return
         self.checked += 1
-        placement = new.spec.placement
-        same = replace(old.spec, placement=placement) == new.spec
-        same = same and old.endpoint_spec == new.endpoint_spec
-        if same and first_unmet(placement.constraints, node) is None:
-            self.fail(f"{describe(new)} replaces a healthy task of the same spec")
+        placement = new_task.spec.placement
+        is_same_spec = replace(old.spec, placement=placement) == new_task.spec
+        is_same_spec = is_same_spec and old.endpoint_spec == new_task.endpoint_spec
+        if is_same_spec and find_unmet_constraint(placement.constraints, node) is None:
+            self.fail(f"{describe(new_task)} replaced a healthy task with an identical spec")

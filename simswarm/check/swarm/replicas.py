@@ -1,8 +1,8 @@
-"""Checks that services have the desired tasks, that delayed tasks start, and that others end.
+"""Checks that the orchestrators and the task reaper reconcile services within a time limit.
 
     services have the desired tasks   replicated: a live task in each slot; global: one on each node
                                       that is up, active and meets the constraints; jobs: tasks of
-                                      the present iteration only
+                                      the current iteration only
     delayed tasks are started         after the delay, when the predecessor has stopped
     ended tasks are reaped            tasks that should stop do stop; those marked for removal are
                                       deleted, and so are the tasks of a removed service
@@ -14,8 +14,9 @@ Invariants:
         lost a task.
 
 Source: swarmkit manager/orchestrator (replicated, global, restart, taskreaper, service.go).
-Not here: tasks that start too early (`replacement.py`), pending tasks (`placement.py`), the history
-limit (`orchestration.py`), tasks that nodes remember (`nodes.py`).
+
+Related checks: `replacement.py` (tasks that start too early), `placement.py` (pending tasks),
+`orchestration.py` (the task history limit) and `nodes.py` (stale tasks on agents).
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ from simswarm.check.swarm.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    compute_max_timer_delay,
+    get_slot_key,
     is_desired,
     is_up_and_undrained,
     occupies_node,
-    slot_of,
-    wait_of_slow_clock,
 )
-from simswarm.check.swarm.placement import first_unmet
-from simswarm.check.swarm.replacement import is_lost, is_updating, restart_delay
+from simswarm.check.swarm.placement import find_unmet_constraint
+from simswarm.check.swarm.replacement import get_restart_delay, is_lost, is_updating
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.model.objects import STATE_NAMES, Node, NodeState, Service, Task, TaskState
@@ -51,31 +52,41 @@ from simswarm.swarm.store import Change, Deleted
 OLD_TASK_TIMEOUT: Duration = MINUTE
 """The longest time that a start waits for the end of the previous task."""
 TIME_LIMIT: Duration = 5 * SECOND
-"""Longer than orchestrators and the reaper need for the tasks of a large service."""
-STOP = "stop "
-"""Prefix of the key of a deadline for the end of a task; other keys are for its deletion."""
+"""Upper bound on the time that the orchestrators and the reaper need for a large service."""
+STOP_KEY_PREFIX = "stop "
+"""Prefix of the deadline keys for stopping a task. Keys without it are for deletions."""
 TIME_TO_STOP: Duration = MINUTE
-"""Longer than a node needs to stop a container and report it, even if it loses its session. The
-container's stop grace period comes on top."""
+"""Upper bound on the time to stop a container and report it, even after a lost session.
+
+The container's stop grace period is added to this limit.
+"""
 
 
 class ServicesHaveDesiredTasks(HistoryInvariant):
-    """A service has a live task in each slot, or on each eligible node. After a new iteration of a
-    job, only new tasks run."""
+    """Invariant: each service converges to its desired number of tasks.
+
+    A replicated service has a live task in each slot, and a global service on each eligible node.
+    After a job starts a new iteration, only tasks of that iteration run.
+    """
 
     rule = "services have the desired tasks"
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._leadership = 0
-        self._inherited: dict[str, None] = {}
+        self._unavailable_at_election: dict[str, None] = {}
         """Nodes that were unavailable when the leader was elected, and still are."""
         self._deleted: dict[SlotKey, None] = {}
-        """Slots of global services that lost a live task. Swarm creates a new one only when the
-        service or the node changes."""
+        """Slots of global services whose live task was deleted.
+
+        Swarm creates a new task only when the service or the node changes.
+        """
         self._abandoned: dict[SlotKey, None] = {}
-        """Slots without live task whose last one wasn't to be restarted. Swarm fills them when an
-        update reaches them, which may be paused before."""
+        """Slots that have no live task because the restart policy didn't restart their last task.
+
+        Swarm refills such a slot only when an update reaches it, and the update may be paused
+        earlier.
+        """
         self._global: dict[str, Service] = {}
         """The global services."""
 
@@ -86,261 +97,294 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             self._on_new_leader()
         for task, old, is_deleted in self._history.task_changes:
             if old is None and not is_deleted:
-                self._abandoned.pop(slot_of(task), None)
-            elif not always_restarts(task.spec):
-                self._note_if_abandoned(slot_of(task))
+                self._abandoned.pop(get_slot_key(task), None)
+            elif not has_unconditional_restart_policy(task.spec):
+                self._mark_slot_if_abandoned(get_slot_key(task))
         for change in changes:
             item = change.object
             if type(item) is Task:
                 if item.slot and not is_desired(item):
-                    deadlines.expect(self, item.service_id, TIME_LIMIT)
+                    deadlines.schedule(self, item.service_id, TIME_LIMIT)
                 elif type(change) is Deleted:
                     if item.slot:  # a check that is due now would come before the new task
                         deadlines.cancel(self, item.service_id)
-                        deadlines.expect(self, item.service_id, TIME_LIMIT)
+                        deadlines.schedule(self, item.service_id, TIME_LIMIT)
                     else:
-                        self._deleted[slot_of(item)] = None
+                        self._deleted[get_slot_key(item)] = None
             elif type(item) is Service or type(item) is Node:
                 if type(item) is Node and is_up_and_undrained(item):
-                    self._inherited.pop(item.id, None)
+                    self._unavailable_at_election.pop(item.id, None)
                 elif type(item) is Service:
-                    self._follow(item, gone=type(change) is Deleted)
+                    self._track_global_service(item, is_deleted=type(change) is Deleted)
                 deadlines.cancel(self, item.id)
-                deadlines.expect(self, item.id, TIME_LIMIT)
+                deadlines.schedule(self, item.id, TIME_LIMIT)
                 for slot in [slot for slot in self._deleted if item.id in slot]:
                     del self._deleted[slot]
                 if isinstance(change, Deleted):
                     for slot in [slot for slot in self._abandoned if item.id in slot]:
                         del self._abandoned[slot]
 
-    def _follow(self, service: Service, *, gone: bool) -> None:
-        if gone or type(service.spec.mode) is not Global:
+    def _track_global_service(self, service: Service, *, is_deleted: bool) -> None:
+        if is_deleted or type(service.spec.mode) is not Global:
             self._global.pop(service.id, None)
         else:
             self._global[service.id] = service
 
-    def _note_if_abandoned(self, slot: SlotKey) -> None:
-        """Note if a slot has lost its last live task."""
-        if not any(map(is_desired, self._history.tasks_in(slot))):
+    def _mark_slot_if_abandoned(self, slot: SlotKey) -> None:
+        """Mark a slot as abandoned if it has no live task left."""
+        if not any(map(is_desired, self._history.get_slot_tasks(slot))):
             self._abandoned[slot] = None
 
     def _on_new_leader(self) -> None:
-        """Schedule checks for all jobs: a new leader reconciles them, too."""
+        """Schedule a check of every job, because a new leader must reconcile all jobs."""
         history = self._history
         self._leadership = history.leadership
         for service in history.services.values():
             if service.job is not None:
-                history.deadlines.expect(self, service.id, TIME_LIMIT)
+                history.deadlines.schedule(self, service.id, TIME_LIMIT)
         # the leader may have updated the status of its nodes by now
-        self._inherited = {
+        self._unavailable_at_election = {
             id: None
             for id, node in history.nodes.items()
             if not is_up_and_undrained(node) and not is_up_and_undrained(history.earlier[id][0])
         }
 
     def on_deadline(self, key: str) -> None:
-        """Check a service, or all global services on a node."""
+        """Check that a service, or each global service on a node, has its desired tasks.
+
+        `key` is the id of the service or node.
+        """
         history = self._history
         service, node = history.services.get(key), history.nodes.get(key)
         if service is not None:
             if isinstance(service.spec.mode, Replicated):
                 self._check_replicas(service, service.spec.mode.replicas)
             elif service.job is not None:
-                self._check_job(service, service.job.iteration)
+                self._check_job_iteration_tasks(service, service.job.iteration)
             elif key in self._global:
-                for each in history.nodes.values():
-                    self._check_global(service, each)
+                for member in history.nodes.values():
+                    self._check_global_service(service, member)
         elif node is not None:
             for service in self._global.values():
-                self._check_global(service, node)
+                self._check_global_service(service, node)
 
     def _check_replicas(self, service: Service, replicas: int) -> None:
         """Check the number of live tasks of a replicated service."""
         self.checked += 1
-        live = {task.slot for task in self._history.tasks_of(service.id) if is_desired(task)}
+        live = {
+            task.slot for task in self._history.get_service_tasks(service.id) if is_desired(task)
+        }
         abandoned = {slot for id, slot, _ in self._abandoned if id == service.id}
         too_few = len(live | abandoned) < replicas
-        too_few = too_few and always_restarts(service.spec.task) and not is_updating(service)
+        too_few = (
+            too_few
+            and has_unconditional_restart_policy(service.spec.task)
+            and not is_updating(service)
+        )
         if too_few or len(live) > replicas:
-            self.fail(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
+            self.fail(f"{service.spec.name} has {len(live)} live tasks; expected {replicas}")
 
-    def _check_job(self, job: Service, iteration: int) -> None:
-        """Check the tasks of a job, of the present iteration and of earlier ones. Swarm compares a
-        global job with the nodes only when the job or the leader changes."""
+    def _check_job_iteration_tasks(self, job: Service, iteration: int) -> None:
+        """Check that a job runs the tasks of its current iteration, and none of earlier ones.
+
+        Swarm reconciles a global job with the nodes only when the job or the leader changes.
+        """
         self.checked += 1
         history, mode, current = self._history, job.spec.mode, list[Task]()
-        for task in history.tasks_of(job.id):
+        for task in history.get_service_tasks(job.id):
             if not is_desired(task):
                 continue
             if task.job_iteration == iteration:
                 current.append(task)
             elif task.status.state <= TaskState.RUNNING:
-                self.fail(f"{describe(task)} still runs, but its job has a new iteration")
+                self.fail(f"{describe(task)} is still running after its job began a new iteration")
         if isinstance(mode, ReplicatedJob):
-            if not always_restarts(job.spec.task):
+            if not has_unconditional_restart_policy(job.spec.task):
                 return
-            least = min(mode.max_concurrent, mode.total_completions)
-            if len(current) < least:
-                message = f"job {job.spec.name} has {len(current)} tasks instead of {least} at once"
-                self.fail(message)
+            expected = min(mode.max_concurrent, mode.total_completions)
+            if len(current) < expected:
+                self.fail(
+                    f"job {job.spec.name} has {len(current)} tasks; expected at least {expected}"
+                )
             return
-        there = {task.node_id: task for task in current}
+        node_tasks = {task.node_id: task for task in current}
         for node in history.nodes.values():
             is_old = node.meta.version < job.meta.version
-            if first_unmet(job.spec.task.placement.constraints, node) is not None:
+            if find_unmet_constraint(job.spec.task.placement.constraints, node) is not None:
                 continue
-            present = there.get(node.id)
-            if present is None:
-                is_fit = (
+            node_task = node_tasks.get(node.id)
+            if node_task is None:
+                is_eligible = (
                     node.status.state == NodeState.READY
                     and node.spec.availability == Availability.ACTIVE
                 )
-                if is_old and is_fit and always_restarts(job.spec.task):
-                    self.fail(f"job {job.spec.name} has no task on {node.name}")
+                if is_old and is_eligible and has_unconditional_restart_policy(job.spec.task):
+                    self.fail(f"job {job.spec.name} has no task on the eligible node {node.name}")
             elif (
-                occupies_node(present)
-                and (is_old or node.id in self._inherited)
+                occupies_node(node_task)
+                and (is_old or node.id in self._unavailable_at_election)
                 and not is_up_and_undrained(node)
             ):
-                self.fail(f"{describe(present)} stays on {node.name}, which is down or drained")
+                self.fail(
+                    f"{describe(node_task)} is still on {node.name}, which is down or drained"
+                )
 
-    def _check_global(self, service: Service, node: Node) -> None:
-        """Check a global service on one node."""
+    def _check_global_service(self, service: Service, node: Node) -> None:
+        """Check that a global service has a task on the node, if the node is eligible."""
         history = self._history
         if (
-            not always_restarts(service.spec.task)
+            not has_unconditional_restart_policy(service.spec.task)
             or not is_up_and_undrained(node)
             or node.spec.availability != Availability.ACTIVE
-            or first_unmet(service.spec.task.placement.constraints, node) is not None
-            or any(history.deadlines.expects(self, other.id) for other in (service, node))
+            or find_unmet_constraint(service.spec.task.placement.constraints, node) is not None
+            or any(history.deadlines.is_scheduled(self, other.id) for other in (service, node))
             or (service.id, 0, node.id) in self._deleted
             or (service.id, 0, node.id) in self._abandoned
         ):
             return
         self.checked += 1
-        there = history.tasks_in((service.id, 0, node.id))
-        if not any(map(is_desired, there)):
-            self.fail(f"{service.spec.name} has no live task on {node.name}")
+        node_tasks = history.get_slot_tasks((service.id, 0, node.id))
+        if not any(map(is_desired, node_tasks)):
+            self.fail(f"{service.spec.name} has no live task on the eligible node {node.name}")
 
 
-def always_restarts(spec: TaskSpec) -> bool:
-    """Return True if every ended task of this spec is replaced."""
+def has_unconditional_restart_policy(spec: TaskSpec) -> bool:
+    """Return True if the spec's restart policy restarts tasks unconditionally, without limit."""
     policy = spec.restart
     return policy is None or (policy.condition == RestartCondition.ANY and policy.max_attempts == 0)
 
 
 @dataclass(slots=True)
-class _Wait:
-    """A task that waits for its start."""
+class _DelayedStart:
+    """The state of a task whose start is delayed."""
 
     awaited: list[str]
-    """Tasks in its slot that must stop first."""
+    """The ids of the tasks in the same slot that must stop first."""
     since: Instant
     leadership: int
-    """The number of the election whose winner began the wait."""
+    """The election count of the leader that delayed the start."""
     lost: list[str]
-    """Those of `awaited` that had no node when an update began, or one that was down already when
-    it came to them. Swarm only watches for changes of the node that it knew, so it waits until
-    `OLD_TASK_TIMEOUT` (swarmkit updater.go, removeOldTasks; restart.go, DelayStart)."""
-    was_free: bool = False
-    """True if nothing prevented its start at the last check."""
+    """The awaited tasks whose loss Swarm won't detect, so that it waits for `OLD_TASK_TIMEOUT`.
+
+    These tasks had no node when an update began, or their node was already down when the update
+    reached them. Swarm only watches for later changes of the node that it saw (swarmkit updater.go,
+    removeOldTasks; restart.go, DelayStart).
+    """
+    was_unblocked: bool = False
+    """True if the task was already free to start at the previous check."""
 
 
 class DelayedTasksAreStarted(HistoryInvariant):
-    """A delayed task starts when nothing prevents it any more."""
+    """A delayed task starts once its restart delay expires and its predecessors have stopped."""
 
     rule = "delayed tasks are started"
     watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._waits: dict[str, _Wait] = {}
+        self._waits: dict[str, _DelayedStart] = {}
         self._placed_late: set[str] = set()
-        """The tasks that got their node when an update may have read their slot already."""
+        """The ids of tasks that were assigned after an update may already have read their slot."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         waits, history = self._waits, self._history
         for task, old, is_deleted in history.task_changes:
             if is_deleted:
                 self._placed_late.discard(task.id)
-            elif old is not None and task.node_id != old.node_id and self._needs_update(task):
+            elif (
+                old is not None
+                and task.node_id != old.node_id
+                and self._is_outdated_or_sharing_slot(task)
+            ):
                 self._placed_late.add(task.id)
             if task.desired_state == TaskState.READY and not is_deleted:
                 if task.id not in waits:
-                    waits[task.id] = self._new_wait(task)
-                    self._expect(task)
+                    waits[task.id] = self._build_delayed_start(task)
+                    self._schedule_start_check(task)
                 continue
             if waits and waits.pop(task.id, None) is not None:
                 history.deadlines.cancel(self, task.id)
             if waits and old is not None and not is_desired(task) and is_desired(old):
-                self._await(task)
+                self._add_awaited_task(task)
 
-    def _needs_update(self, task: Task) -> bool:
-        """Return True if a task has an earlier spec, or shares its slot with a live one."""
+    def _is_outdated_or_sharing_slot(self, task: Task) -> bool:
+        """Return True if a task has an outdated spec, or shares its slot with a live task."""
         service = self._history.services.get(task.service_id)
         is_outdated = service is not None and service.spec_version != task.spec_version
-        return is_outdated or any(map(is_desired, self._history.slot_siblings(task)))
+        return is_outdated or any(map(is_desired, self._history.get_slot_siblings(task)))
 
-    def _has_unwatched_node(self, task: Task) -> bool:
-        """Return True if an update that stops a task now won't notice the loss of its node."""
+    def _would_node_failure_go_unnoticed(self, task: Task) -> bool:
+        """Return True if Swarm would not notice a node failure while waiting for a task to stop."""
         return not task.node_id or task.id in self._placed_late or is_lost(self._history, task)
 
-    def _new_wait(self, task: Task) -> _Wait:
+    def _build_delayed_start(self, task: Task) -> _DelayedStart:
         history = self._history
         running = [
             other
-            for other in history.tasks_in(slot_of(task))
+            for other in history.get_slot_tasks(get_slot_key(task))
             if other.id != task.id and other.status.state <= TaskState.RUNNING
         ]
         lost = [
             other.id
             for other in running
-            if other.spec_version != task.spec_version and self._has_unwatched_node(other)
+            if other.spec_version != task.spec_version
+            and self._would_node_failure_go_unnoticed(other)
         ]
-        return _Wait([other.id for other in running], history.now, history.leadership, lost)
+        return _DelayedStart([other.id for other in running], history.now, history.leadership, lost)
 
-    def _await(self, stopped: Task) -> None:
-        """Let a waiting task of the same slot wait for the end of this one, too. An update that
-        keeps the waiting task shuts the others down first. If one of them had no node, its end is
-        never seen, and the waiting task starts after `OLD_TASK_TIMEOUT`."""
-        for task in self._history.tasks_in(slot_of(stopped)):
+    def _add_awaited_task(self, stopped_task: Task) -> None:
+        """Record that the delayed tasks in a slot must also wait for `stopped_task` to terminate.
+
+        An update that keeps the delayed task shuts the others down first. If one of them had no
+        node, its termination is never reported, and the delayed task starts after
+        `OLD_TASK_TIMEOUT`.
+        """
+        for task in self._history.get_slot_tasks(get_slot_key(stopped_task)):
             wait = self._waits.get(task.id)
-            if wait is not None and stopped.status.state <= TaskState.RUNNING:
-                wait.awaited.append(stopped.id)
+            if wait is not None and stopped_task.status.state <= TaskState.RUNNING:
+                wait.awaited.append(stopped_task.id)
                 wait.since = self._history.now
-                if self._has_unwatched_node(stopped):
-                    wait.lost.append(stopped.id)
+                if self._would_node_failure_go_unnoticed(stopped_task):
+                    wait.lost.append(stopped_task.id)
 
-    def _expect(self, task: Task) -> None:
-        """Schedule a check for the end of the task's delay, or of its predecessor's if that is
-        longer."""
-        delay = max(restart_delay(other) for other in self._history.tasks_in(slot_of(task)))
-        self._history.deadlines.expect(self, task.id, wait_of_slow_clock(delay) + TIME_LIMIT)
+    def _schedule_start_check(self, task: Task) -> None:
+        """Schedule a check after the longest restart delay of any task in this task's slot."""
+        delay = max(
+            get_restart_delay(other) for other in self._history.get_slot_tasks(get_slot_key(task))
+        )
+        self._history.deadlines.schedule(self, task.id, compute_max_timer_delay(delay) + TIME_LIMIT)
 
     def on_deadline(self, key: str) -> None:
-        """Report a task that still waits. Its predecessor may have stopped a moment ago, so the
-        task is late only if its start was already possible at the last check."""
+        """Report a delayed task that should have started by now.
+
+        Its predecessor may have stopped only a moment ago, so the task is late only if it was
+        already free to start at the previous check.
+        """
         history, wait = self._history, self._waits[key]
         task = history.tasks[key]
         has_failed = task.status.state > TaskState.COMPLETE
         if has_failed and task.job_iteration is not None and history.elections() != wait.leadership:
             return  # a new leader doesn't resume its start; other services replace such a task
-        is_over = history.now - wait.since > wait_of_slow_clock(OLD_TASK_TIMEOUT)
-        is_free = is_over or all(self._ended(other, wait) for other in wait.awaited)
-        if is_free and wait.was_free:
+        has_timed_out = history.now - wait.since > compute_max_timer_delay(OLD_TASK_TIMEOUT)
+        is_unblocked = has_timed_out or all(
+            self._has_awaited_task_ended(other, wait) for other in wait.awaited
+        )
+        if is_unblocked and wait.was_unblocked:
             self.checked += 1
-            self.fail(f"{describe(task)} has still not started")
+            self.fail(f"{describe(task)} has not started, although its restart delay has expired")
         else:
-            wait.was_free = is_free
-            self._expect(task)
+            wait.was_unblocked = is_unblocked
+            self._schedule_start_check(task)
 
-    def _ended(self, task_id: str, wait: _Wait) -> bool:
-        """Return True if a task has stopped or its node is lost. Swarm doesn't notice the deletion
-        of a task here."""
+    def _has_awaited_task_ended(self, task_id: str, delayed_start: _DelayedStart) -> bool:
+        """Return True if an awaited task has stopped, or Swarm can detect that its node is lost.
+
+        A deleted task doesn't count, because Swarm's wait ignores deletions.
+        """
         task = self._history.tasks.get(task_id)
         return task is not None and (
             task.status.state > TaskState.RUNNING
-            or (is_lost(self._history, task) and task_id not in wait.lost)
+            or (is_lost(self._history, task) and task_id not in delayed_start.lost)
         )
 
 
@@ -357,26 +401,28 @@ class EndedTasksAreReaped(HistoryInvariant):
                 continue
             if is_deleted:
                 deadlines.cancel(self, task.id)
-                deadlines.cancel(self, STOP + task.id)
+                deadlines.cancel(self, STOP_KEY_PREFIX + task.id)
             elif _is_deletable(task):
-                deadlines.expect(self, task.id, TIME_LIMIT)
+                deadlines.schedule(self, task.id, TIME_LIMIT)
             elif occupies_node(task):
-                self._expect_end(task)
+                self._schedule_stop_check(task)
             else:
-                deadlines.cancel(self, STOP + task.id)
+                deadlines.cancel(self, STOP_KEY_PREFIX + task.id)
         for change in self._history.other_changes:
             item = change.object
             if type(item) is Service and isinstance(change, Deleted) and item.job is None:
                 # Docker 20.10 keeps the tasks of removed jobs
-                deadlines.expect(self, item.id, TIME_LIMIT)
+                deadlines.schedule(self, item.id, TIME_LIMIT)
 
-    def _expect_end(self, task: Task) -> None:
+    def _schedule_stop_check(self, task: Task) -> None:
         grace = task.spec.container.stop_grace or 0
-        self._history.deadlines.expect(self, STOP + task.id, TIME_TO_STOP + grace)
+        self._history.deadlines.schedule(self, STOP_KEY_PREFIX + task.id, TIME_TO_STOP + grace)
 
-    def _check_stopped(self, task: Task | None) -> None:
-        """Report a task that was told to stop and still runs, if its node and the leader were able
-        to work."""
+    def _check_task_stopped(self, task: Task | None) -> None:
+        """Report a task that is still running after it was marked for shutdown.
+
+        The deadline is extended if its node wasn't ready or the leader was stalled.
+        """
         history = self._history
         if task is None or not occupies_node(task):
             return
@@ -385,28 +431,30 @@ class EndedTasksAreReaped(HistoryInvariant):
             return
         since = max(history.earlier[node.id][1], history.stalled_until)
         if node.status.state != NodeState.READY or history.now - since < TIME_TO_STOP:
-            self._expect_end(task)
+            self._schedule_stop_check(task)
             return
         self.checked += 1
-        self.fail(f"{describe(task)} was told to stop but still runs")
+        self.fail(f"{describe(task)} was marked for shutdown but is still running")
 
     def on_deadline(self, key: str) -> None:
-        """Report a task that should be deleted by now, or tasks of a removed service."""
-        if key.startswith(STOP):
-            self._check_stopped(self._history.tasks.get(key.removeprefix(STOP)))
+        """Report a violation if a task was not stopped, marked for removal or deleted in time."""
+        if key.startswith(STOP_KEY_PREFIX):
+            self._check_task_stopped(self._history.tasks.get(key.removeprefix(STOP_KEY_PREFIX)))
             return
         self.checked += 1
         task = self._history.tasks.get(key)
         if task is not None:
             state = STATE_NAMES[task.status.state]
-            self.fail(f"{describe(task)} is {state} and marked for removal, but is not deleted")
-        for task in self._history.tasks_of(key):
+            self.fail(f"{describe(task)} is {state} and marked for removal, but was not deleted")
+        for task in self._history.get_service_tasks(key):
             if task.desired_state < TaskState.REMOVE:
-                self.fail(f"{describe(task)} is not removed, but its service was")
+                self.fail(
+                    f"{describe(task)} is not marked for removal, but its service was removed"
+                )
 
 
 def _is_deletable(task: Task) -> bool:
-    """Return True if a task is marked for removal and no node uses it."""
+    """Return True if a task is marked for removal, and is unassigned or has terminated."""
     state = task.status.state
     return task.desired_state == TaskState.REMOVE and (
         state < TaskState.ASSIGNED or state >= TaskState.COMPLETE

@@ -3,11 +3,11 @@
 A task is live if its desired state is at most `running`. A slot has one live task, and a
 replacement takes over in the same entry. A slot gets a second live task only from an update with
 the order `start-first`: one per spec version, and one more if a new leader restarts the update. An
-interrupted update leaves its tasks, and the restart supervisor, which doesn't know about updates,
-replaces each failed one.
+interrupted update leaves its tasks, and the restart supervisor, which ignores updates, replaces
+each of them that fails.
 
-A global service can also get a second task on a node whose only task has finished for good. If the
-node changes during an update, before it reaches that node, both the orchestrator and the updater
+A global service can also get a second task on a node whose only task has ended permanently. If the
+node changes during an update, before the updater reaches it, both the orchestrator and the updater
 create a task.
 
 Invariants:
@@ -27,7 +27,7 @@ from simswarm.check.swarm.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    slot_of,
+    get_slot_key,
 )
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import STATE_NAMES, Service, Task, TaskState, UpdateState
@@ -35,19 +35,19 @@ from simswarm.swarm.model.specs import UpdateOrder
 from simswarm.swarm.store import Change
 
 
-def is_wanted(task: Task) -> bool:
-    """Return True if a task should run and keep running. (For jobs see `jobs.py`.)"""
+def is_live(task: Task) -> bool:
+    """Return True if a task's desired state is at most RUNNING and it is not a job's task."""
     return task.desired_state <= TaskState.RUNNING and task.job_iteration is None
 
 
 def describe(task: Task) -> str:
-    """Return a task's name for messages."""
+    """Return a task's service name, slot and short id for use in violation messages."""
     place = f".{task.slot}" if task.slot else ""
     return f"task {task.service_name}{place} ({task.id[:12]})"
 
 
 class StatesOnlyMoveForward(HistoryInvariant):
-    """The state and the desired state of a task never go back."""
+    """A task's observed state and desired state never move backwards."""
 
     rule = "task states only move forward"
     watched_kinds = (Task,)
@@ -59,18 +59,21 @@ class StatesOnlyMoveForward(HistoryInvariant):
             self.checked += 1
             if old.status.state <= task.status.state and old.desired_state <= task.desired_state:
                 continue
-            for what, was, now in (
+            for field_name, previous, current in (
                 ("state", old.status.state, task.status.state),
                 ("desired state", old.desired_state, task.desired_state),
             ):
-                if now < was:
-                    path = f"from {STATE_NAMES[was]} to {STATE_NAMES[now]}"
-                    self.fail(f"{what} of {describe(task)} went back {path}")
+                if current < previous:
+                    path = f"from {STATE_NAMES[previous]} to {STATE_NAMES[current]}"
+                    self.fail(f"{field_name} of {describe(task)} moved backwards {path}")
 
 
 class OneLiveTaskPerSlot(HistoryInvariant):
-    """A slot gets a second live task only from a start-first update, once per spec version, or
-    from an update that finds a task which a change of the node has created meanwhile."""
+    """Invariant: a slot has at most one task that should run, except during some updates.
+
+    A start-first update adds one task per spec version. The updater of a global service may also
+    add a task beside one that the orchestrator has just created in response to a node change.
+    """
 
     rule = "one live task per slot"
     watched_kinds = (Task,)
@@ -78,51 +81,58 @@ class OneLiveTaskPerSlot(HistoryInvariant):
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._filled: dict[SlotKey, int | None] = {}
-        """Slot without live task → version of the task that it got from a change of its node during
-        an update."""
+        """Slot → spec version of the task that refilled it after a node change during an update."""
         self._grown: dict[tuple[SlotKey, int | None], tuple[int, Instant | None]] = {}
-        """(Slot, version) → the number of elections won when the slot last got an additional task,
-        and the start of that update."""
+        """(Slot, spec version) → (election count, update start time) when the slot last grew."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
         new = {task.id: task for task in history.created}
-        grown = {slot_of(task): task for task in new.values() if is_wanted(task)}
+        grown = {get_slot_key(task): task for task in new.values() if is_live(task)}
         for slot, task in grown.items():
             self.checked += 1
-            there = (
-                *history.tasks_in(slot),
-                *(other for other in history.deleted if slot_of(other) == slot),
+            slot_tasks = (
+                *history.get_slot_tasks(slot),
+                *(other for other in history.deleted if get_slot_key(other) == slot),
             )
-            before = (history.before(other) for other in there if other.id not in new)
-            versions = [other.spec_version for other in before if is_wanted(other)]
+            before = (
+                history.get_previous_version(other) for other in slot_tasks if other.id not in new
+            )
+            versions = [other.spec_version for other in before if is_live(other)]
             if task.spec_version not in versions:
                 # The additional task has failed, or a rollback has restored the version. An updater
                 # that has seen the slot like this adds a task, even after a restart of the old one.
                 self._grown.pop((slot, task.spec_version), None)
             self._check_slot(slot, task, len(versions))
 
-    def _check_slot(self, key: SlotKey, task: Task, before: int) -> None:
-        count = sum(map(is_wanted, self._history.tasks_in(key)))
+    def _check_slot(self, key: SlotKey, task: Task, previous_count: int) -> None:
+        count = sum(map(is_live, self._history.get_slot_tasks(key)))
         service = self._history.services.get(task.service_id)
-        if before == 0:
+        if previous_count == 0:
             self._filled.pop(key, None)
-            if service is not None and _is_from_node_change(service, task):
+            if service is not None and _is_global_task_created_during_update(service, task):
                 self._filled[key] = task.spec_version
-        if count <= max(before, 1):
+        if count <= max(previous_count, 1):
             return
         status = None if service is None else service.update_status
         update = self._history.elections(), None if status is None else status.started_at
         last = self._grown.get((key, task.spec_version))
         if service is None or not _may_start_first(service):
-            if not before + 1 == count == 2 or self._filled.pop(key, -1) != task.spec_version:
-                self.fail(f"{describe(task)} is one of {count} live tasks in its slot")
-        elif count > before + 1 or last == update:
-            self.fail(f"{describe(task)} is again an additional live task: its slot has {count}")
+            # The only exception is the race between the updater and a node change.
+            if (
+                not previous_count + 1 == count == 2
+                or self._filled.pop(key, -1) != task.spec_version
+            ):
+                self.fail(f"{describe(task)} is one of {count} live tasks in its slot; expected 1")
+        elif count > previous_count + 1 or last == update:
+            self.fail(
+                f"{describe(task)} exceeds the start-first allowance: "
+                f"its slot has {count} live tasks"
+            )
         self._grown[key, task.spec_version] = update
 
 
-def _is_from_node_change(service: Service, task: Task) -> bool:
+def _is_global_task_created_during_update(service: Service, task: Task) -> bool:
     """Return True if the orchestrator has created this task of a global service during an update.
 
     The updater and the restart supervisor create tasks with the desired state `ready`.
@@ -133,7 +143,7 @@ def _is_from_node_change(service: Service, task: Task) -> bool:
 
 
 def _may_start_first(service: Service) -> bool:
-    """Return True if any configuration that may apply starts new tasks first.
+    """Return True if the service's current or previous spec uses the `start-first` order.
 
     A rollback, or an updater that has just been replaced, uses the previous spec.
     """

@@ -1,29 +1,29 @@
-"""Checks certificates and access rights at the nodes.
+"""Checks that nodes accept each other's certificates, and lose access on removal or demotion.
 
     nodes trust each other                 also while the root CA or their roles change
-    removed nodes are not served           by managers that know of the removal; but an open
-                                           session still brings changes of their tasks
+    removed nodes are not served           by managers that have applied the removal, except for
+                                           task updates in a session that is already open
     demoted managers delete their state    the Raft log and the keys
 
 Invariants:
-    I1. Certificates are verified only when a node didn't accept another one's.
+    I1. Certificates are verified only when a node failed to authenticate the sender of a message.
 
 Source: swarmkit ca/reconciler.go, manager/controlapi/node.go (RemoveNode), node/node.go.
-Not here: secrets (`nodes.py`), permissions of requests (`wire/access.py`).
+Secrets are checked in `nodes.py`. Requests are authorized in `wire/access.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.check.invariant import Invariant, notify
+from simswarm.check.invariant import Invariant, call_handler
 from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.swarm.base.effects import Deliver, Send
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Node as NodeObject
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.node import Node
-from simswarm.swarm.pki.verify import Untrusted, validity_of, verify
+from simswarm.swarm.pki.verify import Untrusted, get_validity_period, verify
 from simswarm.swarm.store import Change, Deleted
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.ca import CertificateIssued
@@ -38,40 +38,46 @@ from simswarm.swarm.wire.raft_join import RaftJoined
 from simswarm.worlds.sim.driver import Host
 
 SESSION, FROM_LEADER = codec.tags(SessionMessage, FromLeader)
-"""Tags of the first message of a session, and of messages that a manager forwards for the leader,
-which may have been sent before the removal."""
+"""Tags of a session's first message, and of messages that a manager forwards for the leader.
+
+The leader may have sent a forwarded message before the recipient was removed.
+"""
 MEMBERS_ONLY = codec.tags(
     SessionMessage, HeartbeatReply, Assignments, CertificateIssued, RaftJoined
 )
-"""Tags of messages that only nodes of the swarm may get."""
+"""Tags of the messages that only members of the swarm may receive."""
 
 
-def id_of(host: Host) -> str:
-    """Return the id under which a machine belongs to the swarm; empty if it doesn't."""
+def get_node_id(host: Host) -> str:
+    """Return a host's node id, or an empty string if it is not in a swarm."""
     return host.node.node_id if isinstance(host.node, Node) else ""
 
 
 class NodesTrustEachOther(HistoryInvariant):
-    """Every node of the swarm can prove its identity to every other one."""
+    """Every node of the swarm can authenticate itself to every other node."""
 
     rule = "nodes trust each other"
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self.is_forced_cluster = False
-        """True after `--force-new-cluster`: the manager may not know a root that others trust."""
+        """True after `--force-new-cluster`: the manager may then be missing a trusted root CA."""
 
-    def check_unidentified(self, source: Host, target: Host) -> None:
-        """Check a message whose sender the receiver couldn't identify."""
+    def check_unauthenticated_message(self, source: Host, target: Host) -> None:
+        """Check that the receiver of an unauthenticated message trusts the sender's certificate."""
         nodes = self._history.nodes
-        if self.is_forced_cluster or id_of(source) not in nodes or id_of(target) not in nodes:
+        if (
+            self.is_forced_cluster
+            or get_node_id(source) not in nodes
+            or get_node_id(target) not in nodes
+        ):
             return
         chain, trust = source.port.chain, target.port.trust
         if not chain or not trust:
             return  # one of them has just joined and is about to use its certificate
         try:
             # verify at a time within the certificate's life: other checks cover expiry
-            verify(chain, trust, validity_of(chain)[1])
+            verify(chain, trust, get_validity_period(chain)[1])
         except Untrusted as error:
             self.fail(
                 f"{target.name} does not accept the certificate of {source.name}: {error.message}"
@@ -79,7 +85,10 @@ class NodesTrustEachOther(HistoryInvariant):
 
 
 class RemovedNodesAreNotServed(HistoryInvariant):
-    """A manager that has applied a node's removal sends it nothing but changes of its tasks."""
+    """Invariant: a manager stops serving a node once it has applied the node's removal.
+
+    Incremental assignments in a session that is already open are exempt.
+    """
 
     rule = "removed nodes are not served"
 
@@ -88,8 +97,8 @@ class RemovedNodesAreNotServed(HistoryInvariant):
         self._removed: dict[str, dict[str, Instant]] = {}
         """Manager → ids of removed nodes, and when it applied the removal."""
 
-    def booted(self, manager: str) -> None:
-        """Forget what a manager knew: it starts again from its disk."""
+    def on_boot(self, manager: str) -> None:
+        """Clear the node removals recorded for a manager, because the manager has restarted."""
         self._removed.pop(manager, None)
 
     def on_applied(self, manager: str, changes: Sequence[Change]) -> None:
@@ -98,13 +107,13 @@ class RemovedNodesAreNotServed(HistoryInvariant):
                 self._removed.setdefault(manager, {})[change.object.id] = self._history.now
 
     def check_message(self, manager: str, target: Host, frame: bytes) -> None:
-        """Check a message that only nodes may get."""
+        """Check that a members-only message is not sent to a removed node."""
         self.checked += 1
         removed = self._removed.get(manager)
         if removed is None:
             return
-        since, now = removed.get(id_of(target)), self._history.now
-        if since is None or since == now:  # the message may have been under way already
+        since, now = removed.get(get_node_id(target)), self._history.now
+        if since is None or since == now:  # the message may have been in flight already
             return
         message = codec.decode(frame)
         if type(message) is not Assignments or message.kind is AssignmentsKind.COMPLETE:
@@ -112,57 +121,57 @@ class RemovedNodesAreNotServed(HistoryInvariant):
 
 
 class DemotedManagersDeleteTheirState(HistoryInvariant):
-    """A worker has no manager's files on its disk; after a demotion it deletes them."""
+    """A demoted manager deletes its Raft log and keys, so that no worker has manager state."""
 
     rule = "demoted managers delete their state"
 
-    def written(self, host: Host) -> None:
-        """Check a node after a write."""
+    def on_write_completed(self, host: Host) -> None:
+        """Check after a disk write that a worker has neither manager files nor the root CA key."""
         node = host.node
         if not isinstance(node, Node) or node.manager is not None:
             return
-        own, membership = node.credentials, node.lifecycle.membership
-        if own is None or own.role is not NodeRole.WORKER:
+        credentials, membership = node.credentials, node.lifecycle.membership
+        if credentials is None or credentials.role is not NodeRole.WORKER:
             return
         self.checked += 1
-        if own.new_swarm is not None:
+        if credentials.new_swarm is not None:
             self.fail(f"{host.name} is a worker but has the root CA's key")
-        elif membership.manager_files and not membership.is_clearing:
+        elif membership.manager_files and not membership.is_deleting_old_files:
             files = ", ".join(membership.manager_files)
-            self.fail(f"{host.name} is a worker but keeps a manager's {files}")
+            self.fail(f"{host.name} is a worker but still has the manager files {files}")
 
 
-class Trust:
-    """Passes the events of nodes to these invariants."""
+class TrustMonitor:
+    """Owns the certificate and access invariants, and dispatches node events to them."""
 
     def __init__(self, history: CommittedHistory) -> None:
         self._hosts: dict[str, Host] = {}
-        """Every machine that was ever switched on."""
+        """Every host that has ever booted, by name."""
         self.certificates = NodesTrustEachOther(history)
         self.removed = RemovedNodesAreNotServed(history)
         self.demotions = DemotedManagersDeleteTheirState(history)
         self.invariants: tuple[Invariant, ...] = (self.certificates, self.removed, self.demotions)
 
-    def booted(self, host: Host) -> None:
-        """Follow a node that has booted."""
+    def on_boot(self, host: Host) -> None:
+        """Register a host that has booted."""
         self._hosts[host.name] = host
-        self.removed.booted(host.name)
+        self.removed.on_boot(host.name)
 
-    def received(self, host: Host, delivery: Deliver) -> None:
-        """Check a message that opens a session, or whose sender the receiver couldn't identify."""
+    def on_receive(self, host: Host, delivery: Deliver) -> None:
+        """Check certificate trust when a node receives a session or unauthenticated message."""
         certificates = self.certificates
         if not delivery.identity.node_id:
             if source := self._hosts.get(delivery.source):
-                notify(certificates, certificates.check_unidentified, source, host)
+                call_handler(certificates, certificates.check_unauthenticated_message, source, host)
         elif not certificates.stopped:
             certificates.checked += 1
 
-    def written(self, host: Host) -> None:
-        """Check a node without a manager after a write."""
-        notify(self.demotions, self.demotions.written, host)
+    def on_write_completed(self, host: Host) -> None:
+        """Check that a worker has no manager state after a completed write."""
+        call_handler(self.demotions, self.demotions.on_write_completed, host)
 
-    def sent(self, host: Host, send: Send) -> None:
-        """Check a message that only nodes of the swarm may get."""
+    def on_send(self, host: Host, send: Send) -> None:
+        """Check the recipient of a message that only members of the swarm may receive."""
         target = self._hosts.get(send.target)
         if target is not None:
-            notify(self.removed, self.removed.check_message, host.name, target, send.frame)
+            call_handler(self.removed, self.removed.check_message, host.name, target, send.frame)

@@ -1,18 +1,17 @@
-"""Checks that cluster volumes are published only where tasks use them, and shared only if that is
-allowed.
+"""Checks that cluster volumes are published only where needed, and respect their access mode.
 
     a task gets a node               → no other task excludes it from its volumes
     a task runs                      → its volumes are published on its node
-    no task on a node uses a volume  → the volume is unpublished there in the end
-    a volume is drained              → no task uses it in the end
+    no task on a node uses a volume  → the volume is eventually unpublished there
+    a volume is drained              → eventually no task uses it
 
 A task uses its volumes from its assignment to its end.
 
 Invariants:
-    I1. Work is O(changed), with a look at all users of a volume for each new one.
+    I1. Work is O(changed), plus a scan of a volume's users for each new user.
 
 Source: swarmkit manager/scheduler/volumes.go, manager/csi/manager.go.
-Not here: the choice between several volumes.
+The scheduler's choice between several matching volumes is not checked.
 """
 
 from __future__ import annotations
@@ -33,12 +32,14 @@ from simswarm.swarm.model.volumes import PublishState, Scope, Sharing
 from simswarm.swarm.store import Change, Deleted
 
 TIME_LIMIT: Duration = 10 * SECOND
-"""Longer than the scheduler needs to notice that a volume is unused."""
+"""Upper bound on the time that the scheduler needs to detect an unused volume."""
 
 
 class VolumesOnlyWhereNeeded(HistoryInvariant):
-    """Cluster volumes are on the nodes of their tasks only, and tasks share them only if that is
-    allowed."""
+    """Invariant: a cluster volume is published only on nodes where a task uses it.
+
+    Tasks also share a volume only as far as its access mode allows.
+    """
 
     rule = "volumes only where needed"
     watched_kinds = (Task, Volume)
@@ -48,63 +49,70 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         self._users: dict[str, dict[str, None]] = {}
         """Volume → ids of the tasks that use it."""
         self._released: dict[str, Instant] = {}
-        """Volume → the last time at which a task stopped using it, or it was published on a
-        node."""
+        """Volume id → the last time at which the volume changed or a task stopped using it."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for change in self._history.other_changes:
             if isinstance(change.object, Volume) and not isinstance(change, Deleted):
-                self._may_be_idle(change.object.id)
+                self._schedule_idle_check(change.object.id)
         for task, old, is_deleted in self._history.task_changes:
             if task.volumes:
-                self._follow(task, old, is_deleted)
+                self._track_task(task, old, is_deleted)
 
-    def _follow(self, task: Task, old: Task | None, is_deleted: bool) -> None:
-        uses = occupies_node(task) and not is_deleted
-        began = uses and (old is None or not old.node_id or not old.volumes)
+    def _track_task(self, task: Task, old: Task | None, is_deleted: bool) -> None:
+        is_using = occupies_node(task) and not is_deleted
+        began = is_using and (old is None or not old.node_id or not old.volumes)
         starts = task.status.state == TaskState.RUNNING and not (
             old is not None and old.status.state == TaskState.RUNNING
         )
         for id in dict.fromkeys(attached.id for attached in task.volumes):
-            if uses:
+            if is_using:
                 self._users.setdefault(id, {})[task.id] = None
-            elif self._users.get(id, {}).pop(task.id, self) is None:
-                self._may_be_idle(id)
+            elif task.id in self._users.get(id, {}):
+                del self._users[id][task.id]
+                self._schedule_idle_check(id)
             volume = self._history.volumes.get(id)
             if volume is None:
                 continue
             if began:
-                self._check_access(task, volume)
-            if uses and starts:
-                self._check_publication(task, volume)
+                self._check_access_mode(task, volume)
+            if is_using and starts:
+                self._check_volume_is_published(task, volume)
 
-    def _may_be_idle(self, id: str) -> None:
+    def _schedule_idle_check(self, id: str) -> None:
         self._released[id] = self._history.now
-        self._history.deadlines.expect(self, id, TIME_LIMIT)
+        self._history.deadlines.schedule(self, id, TIME_LIMIT)
 
-    def _check_access(self, task: Task, volume: Volume) -> None:
-        """Check whether the access mode allows one more user."""
+    def _check_access_mode(self, task: Task, volume: Volume) -> None:
+        """Check that a volume's access mode allows this task to share it with other tasks."""
         self.checked += 1
         access = volume.spec.access
-        others = [other for other in self._tasks(volume.id) if other.id != task.id]
+        others = [other for other in self._get_tasks_using_volume(volume.id) if other.id != task.id]
         if access is None or not others:
             return
-        writes = [other for other in others if _writes(other, volume)]
-        apart = any(other.node_id != task.node_id for other in others)
+        writers = [other for other in others if _may_write_to_volume(other, volume)]
+        is_on_other_node = any(other.node_id != task.node_id for other in others)
         if (
             access.sharing is Sharing.NONE
-            or (access.scope is Scope.SINGLE and apart)
-            or (access.sharing is Sharing.ONE_WRITER and writes and _writes(task, volume))
+            or (access.scope is Scope.SINGLE and is_on_other_node)
+            or (
+                access.sharing is Sharing.ONE_WRITER
+                and writers
+                and _may_write_to_volume(task, volume)
+            )
         ):
-            message = f"{describe(task)} gets volume {volume.spec.name}"
-            message += f", which it can't share with {describe(others[0])}"
+            message = f"{describe(task)} was assigned volume {volume.spec.name}"
+            message += f", whose access mode forbids sharing it with {describe(others[0])}"
             self.fail(message)
 
-    def _check_publication(self, task: Task, volume: Volume) -> None:
+    def _check_volume_is_published(self, task: Task, volume: Volume) -> None:
         self.checked += 1
-        there = volume.publication_on(task.node_id)
-        if there is None or there.state is not PublishState.PUBLISHED:
-            self.fail(f"{describe(task)} runs where volume {volume.spec.name} is not published")
+        publication = volume.find_publication(task.node_id)
+        if publication is None or publication.state is not PublishState.PUBLISHED:
+            self.fail(
+                f"{describe(task)} is running, but volume {volume.spec.name} "
+                "is not published on its node"
+            )
 
     def on_deadline(self, key: str) -> None:
         """Report a volume that is published on a node without a task that uses it."""
@@ -112,8 +120,8 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         if volume is None:
             return
         if volume.spec.availability is Availability.DRAIN:
-            self._check_drained(volume)
-        needed = {task.node_id for task in self._tasks(key)}
+            self._check_drained_volume(volume)
+        needed = {task.node_id for task in self._get_tasks_using_volume(key)}
         idle = [
             publication.node_id
             for publication in volume.publications
@@ -122,7 +130,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         if not idle:
             return
         if self._history.now - self._released[key] < TIME_LIMIT:
-            self._history.deadlines.expect(self, key, TIME_LIMIT)
+            self._history.deadlines.schedule(self, key, TIME_LIMIT)
             return
         self.checked += 1
         node = self._history.nodes.get(idle[0])
@@ -130,27 +138,29 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         message = f"volume {volume.spec.name} is still published on {where}, where no task uses it"
         self.fail(message)
 
-    def _check_drained(self, volume: Volume) -> None:
+    def _check_drained_volume(self, volume: Volume) -> None:
         """Report tasks that use a drained volume."""
         history = self._history
         if history.now - self._released[volume.id] < TIME_LIMIT:
-            history.deadlines.expect(self, volume.id, TIME_LIMIT)
+            history.deadlines.schedule(self, volume.id, TIME_LIMIT)
             return
         self.checked += 1
-        for task in self._tasks(volume.id):
+        for task in self._get_tasks_using_volume(volume.id):
             if is_desired(task):
                 self.fail(f"{describe(task)} still uses the drained volume {volume.spec.name}")
 
-    def _tasks(self, id: str) -> Iterator[Task]:
+    def _get_tasks_using_volume(self, id: str) -> Iterator[Task]:
         """Return the tasks that use a volume."""
-        known = (self._history.tasks.get(task) for task in self._users.get(id, ()))
-        return (task for task in known if task is not None and occupies_node(task))
+        tasks = (self._history.tasks.get(task) for task in self._users.get(id, ()))
+        return (task for task in tasks if task is not None and occupies_node(task))
 
 
-def _writes(task: Task, volume: Volume) -> bool:
+def _may_write_to_volume(task: Task, volume: Volume) -> bool:
     """Return True if a task may write to a volume."""
-    places = [
+    mount_points = [
         (attached.source, attached.target) for attached in task.volumes if attached.id == volume.id
     ]
     mounts = task.spec.container.mounts
-    return any(not mount.read_only for mount in mounts if (mount.source, mount.target) in places)
+    return any(
+        not mount.read_only for mount in mounts if (mount.source, mount.target) in mount_points
+    )

@@ -1,6 +1,6 @@
-"""The JSON of the Docker Engine API, in both directions.
+"""Converts between the JSON of the Docker Engine API and simswarm's objects.
 
-`object_json` and `service_json` write it; `bodies` and `service_specs` read it, and `answers`
-reads a real engine's objects. `versions` has what differs between versions of the API.
-`go_structs` lists Docker's Go types. The server is `serve`.
+`object_json` and `service_json` serialize objects. `bodies` and `service_specs` parse requests, and
+`responses` parses the responses of a real engine. `versions` describes the differences between API
+versions, and `go_structs` lists Docker's Go types. The HTTP server is in `simswarm.serve`.
 """

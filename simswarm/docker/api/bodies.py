@@ -1,4 +1,4 @@
-"""Reads JSON bodies as dockerd does, with the rules and error messages of Go's decoder.
+"""Parses JSON request bodies like dockerd, with the rules and error messages of Go's decoder.
 
 Unknown keys are ignored, keys match in any case, and null is the zero value. The result has the
 form in which dockerd writes the value back: zero values are left out, except for pointers (`*`)
@@ -17,16 +17,16 @@ from functools import cache
 from typing import Any, NoReturn
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.go_structs import MAP, STRUCTS, fields_of
+from simswarm.docker.api.go_structs import MAP, STRUCTS, iter_struct_fields
 from simswarm.docker.api.object_json import Json
 
 _BASIC_TYPES = {"time.Duration": "int64", "fs.FileMode": "uint32"}
 _DECODED_AS = {
-    # Older engines lack this field, so it is written only if it was given.
+    # Older engines don't have this field, so it is serialized only if the request has it.
     ("swarm.Privileges", "NoNewPrivileges"): "*bool",
     # dockerd writes 0 for a missing limit.
     ("swarm.RestartPolicy", "MaxAttempts"): "uint64",
-    # dockerd tells an empty map from a missing map.
+    # dockerd distinguishes an empty map from a missing map.
     ("network.IPAM", "Options"): f"*{MAP}string",
 }
 _NAMES_IN_ERRORS = {
@@ -41,7 +41,7 @@ _NAMES_IN_ERRORS = {
     "volume.Secret": "VolumeSecret",
     "network.ConfigReference": "ConfigSource",
 }
-"""The structs for which simswarm's errors don't use the name that they have in Go."""
+"""The type names used in simswarm's decoding errors, where they differ from the Go names."""
 _INTEGERS = {
     "int": range(-(2**63), 2**63),
     "int64": range(-(2**63), 2**63),
@@ -61,35 +61,36 @@ _SYNTAX_ERRORS = {
 
 
 def parse_json(text: str) -> Any:
-    """Parse the first JSON value of a text; raise `ApiError` if there is none."""
+    """Parse the first JSON value in `text`. Raise `ApiError` if it is missing or malformed."""
     text = text.strip()
     if not text:
         raise ApiError(400, "got EOF while reading request body")
     try:
-        return json.JSONDecoder(parse_constant=_refuse_constant).raw_decode(text)[0]
+        return json.JSONDecoder(parse_constant=_refuse_non_json_constant).raw_decode(text)[0]
     except json.JSONDecodeError as error:
-        raise ApiError(400, _syntax_error(error)) from None
+        raise ApiError(400, _format_syntax_error(error)) from None
     except (RecursionError, ValueError):
         raise ApiError(400, "exceeded max depth or length of a value") from None
 
 
 def read_json(text: str, kind: str) -> Json:
-    """Parse and decode a request's body as Engine 23 and later do: it may be empty."""
+    """Decode a request body as the Go type `kind`. As in Engine 23 and later, it may be empty."""
     text = text.strip() or "{}"
     try:
         decoded = decode(parse_json(text), kind)
     except ApiError as error:
         raise ApiError(400, f"invalid JSON: {error.message}") from None
-    if text[json.JSONDecoder().raw_decode(text)[1] :].lstrip()[:1] not in ("", "]", "}"):
+    _, end = json.JSONDecoder().raw_decode(text)
+    if text[end:].lstrip()[:1] not in ("", "]", "}"):
         raise ApiError(400, "unexpected content after JSON")
     return dict(decoded)
 
 
-def _refuse_constant(name: str) -> NoReturn:
+def _refuse_non_json_constant(name: str) -> NoReturn:
     raise json.JSONDecodeError("Expecting value", name, 0)
 
 
-def _syntax_error(error: json.JSONDecodeError) -> str:
+def _format_syntax_error(error: json.JSONDecodeError) -> str:
     rest = error.doc[error.pos :]
     if not rest or error.msg.startswith("Unterminated"):
         return "unexpected EOF"
@@ -103,10 +104,16 @@ def _syntax_error(error: json.JSONDecodeError) -> str:
 
 
 def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
-    """Convert parsed JSON to a type. `struct` and `path` name the value's place for errors.
+    """Convert a parsed JSON value to a Go type.
+
+    Args:
+        value: The parsed JSON.
+        kind: The Go type, such as `[]string` or `swarm.ServiceSpec`.
+        struct: The struct that contains the value, for error messages.
+        path: The dotted path of the value's field, for error messages.
 
     Raises:
-        ApiError: a value has another type.
+        ApiError: The value does not match the type.
     """
     if kind.startswith("*"):
         return None if value is None else decode(value, kind[1:], struct, path)
@@ -117,11 +124,14 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
             return _decode_struct(value, kind, path)
         case dict() if kind.startswith(MAP):
             inner = kind.removeprefix(MAP)
-            return {_valid(key): decode(value[key], inner, struct, path) for key in sorted(value)}
+            return {
+                _replace_surrogates(key): decode(value[key], inner, struct, path)
+                for key in sorted(value)
+            }
         case list() if kind.startswith("[]"):
             return [decode(item, kind[2:], struct, path) for item in value]
         case str() if kind in ("string", "bytes"):
-            return _valid(value) if kind == "string" else _from_base64(value)
+            return _replace_surrogates(value) if kind == "string" else _decode_base64(value)
         case list() | bytes() if kind == "bytes":
             return bytes(decode(list(value), "[]uint8", struct, path))
         case bool():
@@ -131,39 +141,49 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
             return value
         case int() | float() if kind == "float32" and abs(value) < 1e38:
             return value
-    found = _JSON_NAMES.get(type(value), f"number {value}" if kind in _INTEGERS else "number")
-    place = f"struct field {_shorten(struct)}{path}" if path else "value"
-    wanted = f"swarm.{_shorten(kind)}" if kind in STRUCTS else _shorten(kind)
-    raise ApiError(400, f"json: cannot unmarshal {found} into Go {place} of type {wanted}")
+    actual_type = _JSON_NAMES.get(type(value), f"number {value}" if kind in _INTEGERS else "number")
+    place = f"struct field {_format_short_type_name(struct)}{path}" if path else "value"
+    expected_type = (
+        f"swarm.{_format_short_type_name(kind)}"
+        if kind in STRUCTS
+        else _format_short_type_name(kind)
+    )
+    raise ApiError(
+        400, f"json: cannot unmarshal {actual_type} into Go {place} of type {expected_type}"
+    )
 
 
 def _decode_struct(value: Json, struct: str, path: str) -> Json:
-    given = {key.lower(): item for key, item in value.items()}
+    by_lowercase_key = {key.lower(): item for key, item in value.items()}
     decoded = {}
-    for name, kind, always in _fields(struct):
-        item = decode(given.get(name.lower()), kind, struct, f"{path}.{name}")
+    for name, kind, always in _get_decodable_fields(struct):
+        item = decode(by_lowercase_key.get(name.lower()), kind, struct, f"{path}.{name}")
         if item or always or (item is not None and kind.startswith("*")):
             decoded[name] = item
     return decoded
 
 
 @cache
-def _fields(struct: str) -> list[tuple[str, str, bool]]:
-    """Return the key and type of each field to decode, and whether it is always written."""
+def _get_decodable_fields(struct: str) -> list[tuple[str, str, bool]]:
+    """Return the fields to decode for a Go struct, including those of embedded structs.
+
+    Each field is a tuple of its JSON key, its Go type, and a flag that is true if the field is
+    serialized even when empty.
+    """
     fields: list[tuple[str, str, bool]] = []
-    for field in fields_of(struct):
+    for field in iter_struct_fields(struct):
         if not field.key:
             fields += [
                 (key, kind, always or field.is_always_written)
-                for key, kind, always in _fields(field.type)
+                for key, kind, always in _get_decodable_fields(field.type)
             ]
         elif not field.is_ignored:
-            kind = _DECODED_AS.get((struct, field.name)) or _simplify(field.type)
+            kind = _DECODED_AS.get((struct, field.name)) or _unwrap_type_annotation(field.type)
             fields.append((field.key, kind, field.is_always_written))
     return fields
 
 
-def _simplify(kind: str) -> str:
+def _unwrap_type_annotation(kind: str) -> str:
     """Replace named scalars by their basic types, and lists of pointers by lists of values."""
     named = _NAMED_TYPE.search(kind)
     if named and named[0] not in STRUCTS:
@@ -171,17 +191,17 @@ def _simplify(kind: str) -> str:
     return kind.replace("[]*", "[]").replace("[]uint8", "bytes")
 
 
-def _shorten(kind: str) -> str:
-    """Return a type as errors quote it, without its package."""
+def _format_short_type_name(kind: str) -> str:
+    """Return a Go type name without its package prefix, for use in error messages."""
     return _NAMED_TYPE.sub(lambda named: _NAMES_IN_ERRORS.get(named[0], named[1]), kind)
 
 
-def _valid(text: str) -> str:
+def _replace_surrogates(text: str) -> str:
     """Replace lone surrogates, which JSON allows and UTF-8 doesn't."""
     return text if text.isascii() else re.sub("[\ud800-\udfff]", "\ufffd", text)
 
 
-def _from_base64(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     try:
         return base64.b64decode(re.sub("[\r\n]", "", text), validate=True)
     except ValueError:

@@ -31,20 +31,23 @@ _STATUS_BY_PREFIX = {
 
 
 class ApiError(Exception):
-    """A request is answered with this status and message: as JSON, or else as plain text."""
+    """An HTTP error response of the Engine API, with a status code and a message.
+
+    The message is sent as JSON, or as plain text if `is_plain` is true.
+    """
 
     def __init__(self, status: int, message: str, *, is_plain: bool = False) -> None:
         super().__init__(message)
         self.status, self.message, self.is_plain = status, message, is_plain
 
 
-def api_error(printed: str) -> ApiError:
-    """Convert an error of the engine, as `dockercli` words it."""
-    text = printed.removeprefix(FROM_DAEMON)
+def to_api_error(cli_message: str) -> ApiError:
+    """Convert a daemon error, as printed by the Docker CLI, to an HTTP error response."""
+    text = cli_message.removeprefix(FROM_DAEMON)
     statuses = (status for prefix, status in _STATUS_BY_PREFIX.items() if text.startswith(prefix))
     return ApiError(next(statuses, 500), text)
 
 
-def not_simulated(subject: str) -> ApiError:
-    """Return the error for a feature that dockerd has and simswarm lacks."""
-    return ApiError(501, f"simswarm does not simulate {subject}.")
+def build_not_simulated_error(feature: str) -> ApiError:
+    """Return the HTTP 501 error for a dockerd feature that simswarm does not simulate."""
+    return ApiError(501, f"simswarm does not simulate {feature}.")

@@ -1,7 +1,7 @@
-"""The engine's events as JSON, and their filters.
+"""Serializes Docker Engine events to JSON, and applies event filters.
 
-The filters are as lenient as the engine's: a key that it doesn't know lets everything pass, and
-`node=web` finds any object of that name.
+The filters are as lenient as the engine's: an unknown filter key matches every event, and
+`node=web` matches an object of any type with that name.
 
 Source: moby daemon/events/filter.go, api/types/events.
 """
@@ -15,17 +15,22 @@ from simswarm.docker.api.object_json import Json, enum_name, omit_empty
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.wire.watch import SwarmEvent
 
-_NAMED = (
+_NAME_FILTERS = (
     *("container", "plugin", "volume", "network", "daemon"),
     *("node", "service", "secret", "config"),
 )
-"""Filters by the beginning of an object's name or id."""
-_WITH_DETAIL = frozenset(("health_status", "exec_create", "exec_start"))
-"""Actions that continue with a colon. One of them makes all values of `event` prefixes."""
+"""The filter keys that match a prefix of an object's name or ID."""
+_ACTIONS_WITH_DETAILS = frozenset(("health_status", "exec_create", "exec_start"))
+"""The event actions whose name is followed by a colon and further details.
+
+If an `event` filter includes any of these actions, all of its values are matched as prefixes.
+"""
 
 
-def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant) -> Json:
-    """Return an entry of `GET /events`."""
+def build_event_json(
+    kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant
+) -> Json:
+    """Build the JSON object of one event in the response to `GET /events`."""
     old_fields = {"status": action, "id": id, "from": attributes.get("image", "")}
     return {
         **(omit_empty(**old_fields) if kind in ("container", "image") else {}),
@@ -38,45 +43,51 @@ def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at
     }
 
 
-def swarm_event_json(event: SwarmEvent) -> Json:
-    """Convert a change of one of the swarm's objects."""
+def swarm_event_to_json(event: SwarmEvent) -> Json:
+    """Convert a change to a swarm object to an entry of `GET /events`."""
     kind, attributes = event.kind.lower(), dict(event.attributes)
-    return event_json(kind, enum_name(event.action), event.id, attributes, "swarm", event.at)
+    return build_event_json(kind, enum_name(event.action), event.id, attributes, "swarm", event.at)
 
 
-def passes(event: Json, filters: Sequence[tuple[str, str]]) -> bool:
-    """Return True if an event has all the labels, and one of the values of each other key."""
-    wanted: dict[str, list[str]] = {}
+def matches_filters(event: Json, filters: Sequence[tuple[str, str]]) -> bool:
+    """Return True if a Docker event passes the filters.
+
+    All `label` filters must match. For every other filter key, at least one of the values must
+    match.
+    """
+    values_by_key: dict[str, list[str]] = {}
     for key, value in filters:
-        wanted.setdefault(key, []).append(value)
-    return all(_passes(event, key, tuple(values)) for key, values in wanted.items())
+        values_by_key.setdefault(key, []).append(value)
+    return all(_matches_filter(event, key, tuple(values)) for key, values in values_by_key.items())
 
 
-def _passes(event: Json, key: str, values: tuple[str, ...]) -> bool:
+def _matches_filter(event: Json, key: str, values: tuple[str, ...]) -> bool:
     id, attributes = event["Actor"]["ID"], event["Actor"]["Attributes"]
-    if key in _NAMED:
+    if key in _NAME_FILTERS:
         return any(name.startswith(values) for name in (id, attributes.get("name", "")))
     match key:
         case "type":
             return event["Type"] in values
-        case "event" if _WITH_DETAIL.intersection(values):
+        case "event" if _ACTIONS_WITH_DETAILS.intersection(values):
             return bool(event["Action"].startswith(values))
         case "event":
             return event["Action"] in values
         case "scope":
             return event["scope"] in values
         case "label":
-            return all(_has(attributes, value) for value in values)
+            return all(_has_label(attributes, value) for value in values)
         case "image":
             image = attributes.get("name" if event["Type"] == "image" else "image", "")
-            return any(name in values or _repository(name) in values for name in (id, image))
+            return any(
+                name in values or _extract_repository(name) in values for name in (id, image)
+            )
     return True
 
 
-def _has(attributes: Mapping[str, str], wanted: str) -> bool:
-    key, equals, value = wanted.partition("=")
+def _has_label(attributes: Mapping[str, str], label_filter: str) -> bool:
+    key, equals, value = label_filter.partition("=")
     return key in attributes and (not equals or attributes[key] == value)
 
 
-def _repository(image: str) -> str:
+def _extract_repository(image: str) -> str:
     return re.sub(r"^docker\.io/(library/)?|(:[^:/@]+)?(@.*)?$", "", image)

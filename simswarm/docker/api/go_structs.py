@@ -204,7 +204,7 @@ _FIELD = re.compile(r"(\w*)(?:/(\w+))?(?::([^@!?]+))?(?:@(\d+))?([!?]?)")
 
 
 class Field(NamedTuple):
-    """A field of a struct."""
+    """A field of a Go struct in the Engine API."""
 
     name: str
     key: str
@@ -214,7 +214,7 @@ class Field(NamedTuple):
     is_ignored: bool
 
 
-def fields_of(struct: str, client: int | None = None) -> Iterator[Field]:
+def iter_struct_fields(struct: str, client: int | None = None) -> Iterator[Field]:
     """Yield the fields of a struct, in order.
 
     Args:

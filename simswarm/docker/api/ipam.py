@@ -16,23 +16,27 @@ _Prefix = IPv4Interface | IPv6Interface
 
 
 def check_ipam(body: Json) -> None:
-    """Raise `ApiError` with all problems of the ranges in a decoded `NetworkCreateRequest`."""
+    """Validate the IPAM config of a `NetworkCreateRequest`. Raise `ApiError` on problems."""
     configs = body.get("IPAM", {}).get("Config", ())
-    found = [text for config in configs for text in _problems(config, ipv6=body["EnableIPv6"])]
-    if found:
-        lines = (f"* {text}" if len(found) > 1 else text for text in found)
+    problems = [
+        text
+        for config in configs
+        for text in _find_ipam_config_problems(config, ipv6=body["EnableIPv6"])
+    ]
+    if problems:
+        lines = (f"* {text}" if len(problems) > 1 else text for text in problems)
         raise ApiError(400, "\n".join(("invalid network config:", *lines)))
 
 
-def _prefix(text: str) -> _Prefix | None:
+def _parse_prefix(text: str) -> _Prefix | None:
     try:
         return ip_interface(text) if re.search(r"/[0-9]+$", text) else None
     except ValueError:
         return None
 
 
-def _problems(config: Json, *, ipv6: bool) -> Iterator[str]:
-    subnet = _prefix(config["Subnet"])
+def _find_ipam_config_problems(config: Json, *, ipv6: bool) -> Iterator[str]:
+    subnet = _parse_prefix(config["Subnet"])
     if subnet is None:
         yield f"invalid subnet {config['Subnet']}: invalid CIDR block notation"
         return
@@ -41,16 +45,18 @@ def _problems(config: Json, *, ipv6: bool) -> Iterator[str]:
     if subnet.ip != subnet.network.network_address:
         yield f"invalid subnet {subnet}: it should be {subnet.network}"
     if text := config.get("IPRange"):
-        yield from (f"invalid ip-range {text}: {why}" for why in _range_problems(text, subnet))
-    if (text := config.get("Gateway")) and (why := _address_problem(text, subnet)):
-        yield f"invalid gateway {text}: {why}"
+        yield from (
+            f"invalid ip-range {text}: {reason}" for reason in _find_ip_range_problems(text, subnet)
+        )
+    if (text := config.get("Gateway")) and (reason := _find_address_problem(text, subnet)):
+        yield f"invalid gateway {text}: {reason}"
     for name, text in config.get("AuxiliaryAddresses", {}).items():
-        if text and (why := _address_problem(text, subnet)):
-            yield f"invalid auxiliary address {name}: {why}"
+        if text and (reason := _find_address_problem(text, subnet)):
+            yield f"invalid auxiliary address {name}: {reason}"
 
 
-def _range_problems(text: str, subnet: _Prefix) -> Iterator[str]:
-    part = _prefix(text)
+def _find_ip_range_problems(text: str, subnet: _Prefix) -> Iterator[str]:
+    part = _parse_prefix(text)
     if part is None:
         yield "invalid CIDR block notation"
     elif part.version != subnet.version:
@@ -64,7 +70,7 @@ def _range_problems(text: str, subnet: _Prefix) -> Iterator[str]:
             yield f"parent subnet {subnet} doesn't contain ip-range"
 
 
-def _address_problem(text: str, subnet: _Prefix) -> str:
+def _find_address_problem(text: str, subnet: _Prefix) -> str | None:
     try:
         address = ip_address(text)
     except ValueError:
@@ -73,4 +79,4 @@ def _address_problem(text: str, subnet: _Prefix) -> str:
         return f"parent subnet is an IPv{subnet.version} block"
     if address not in subnet.network:
         return f"parent subnet {subnet} doesn't contain this address"
-    return ""
+    return None

@@ -1,11 +1,11 @@
 """Converts nodes, networks, volumes, secrets and configs to the JSON of Docker's Engine API.
 
-`inspect` prints them. Empty fields are left out where the engine leaves them out; the order is the
-engine's.
+This is the JSON that `docker inspect` prints. The order of the fields, and which empty fields are
+omitted, match the engine.
 
 Source: Docker Engine API 1.41 (volumes: 1.42), as recorded; moby api/types/swarm,
 daemon/cluster/convert.
-Not here: a node's own view of its containers on a network (`Containers`, `Peers`).
+The node-local fields of a network (`Containers`, `Peers`) are not filled in by this module.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Any
 
-from simswarm.docker.units import moment, pretty_time
+from simswarm.docker.units import format_api_timestamp, format_pretty_time
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
 from simswarm.swarm.model.networks import Subnet
@@ -35,24 +35,27 @@ from simswarm.swarm.model.specs import (
     GenericResource,
 )
 from simswarm.swarm.model.volumes import AccessMode, PublishState, Sharing, Topology, VolumeSpec
-from simswarm.swarm.pki.certificates import issuer_in
+from simswarm.swarm.pki.certificates import find_issuer
 from simswarm.swarm.wire.control import ManagerStatus
 
 SWARM_PORT = 2377
 SERIAL = "com.docker.network.ipam.serial"
-"""An option that the manager adds to those of a network's IPAM driver."""
+"""The option that the manager adds to a network's IPAM driver options."""
 
 Json = dict[str, Any]
 TimeConversion = Callable[[int], int]
 
 
-def metadata_json(id: str, meta: Meta, convert: TimeConversion = int) -> Json:
-    """Return the fields with which every object begins. `convert` is applied to its times."""
+def metadata_to_json(id: str, meta: Meta, convert: TimeConversion = int) -> Json:
+    """Return the JSON fields for a swarm object's ID, version and timestamps.
+
+    `convert` is applied to each timestamp.
+    """
     return {
         "ID": id,
         "Version": {"Index": meta.version},
-        "CreatedAt": moment(convert(meta.created_at)),
-        "UpdatedAt": moment(convert(meta.updated_at)),
+        "CreatedAt": format_api_timestamp(convert(meta.created_at)),
+        "UpdatedAt": format_api_timestamp(convert(meta.updated_at)),
     }
 
 
@@ -61,13 +64,16 @@ def enum_name(state: IntEnum) -> str:
     return state.name.lower()
 
 
-def dashed(state: IntEnum) -> str:
+def dashed_enum_name(state: IntEnum) -> str:
     """Return the name of an enum member in lower case, with dashes for underscores."""
     return enum_name(state).replace("_", "-")
 
 
 def omit_empty(**fields: Any) -> Json:
-    """Drop empty fields, like Go's `omitempty`. Keep `Init` if false: that differs from unset."""
+    """Return the keyword arguments as a dictionary without empty values, like Go's `omitempty`.
+
+    `Init=False` is kept, because Docker distinguishes it from an unset `Init`.
+    """
     return {
         key: value
         for key, value in fields.items()
@@ -75,26 +81,26 @@ def omit_empty(**fields: Any) -> Json:
     }
 
 
-def mapping(labels: Labels) -> dict[str, str]:
-    """Convert labels to a mapping."""
+def labels_to_dict(labels: Labels) -> dict[str, str]:
+    """Convert labels from key-value pairs to a dictionary."""
     return dict(labels)
 
 
-def network_json(network: Network) -> Json:
-    """Convert a network; it has no driver and addresses before they are allocated."""
+def network_to_json(network: Network) -> Json:
+    """Convert a network to API JSON. Its driver and addresses are empty until allocation."""
     spec, state, ipam = network.spec, network.state, network.addresses
-    subnets = [_subnet_json(subnet) for subnet in network.subnets]
+    subnets = [_subnet_to_json(subnet) for subnet in network.subnets]
     ipam_driver = None if ipam is None else ipam.driver
     return {
         "Name": spec.name,
         "Id": network.id,
-        "Created": moment(network.meta.created_at),
+        "Created": format_api_timestamp(network.meta.created_at),
         "Scope": "swarm",
         "Driver": "" if state is None else state.name,
         "EnableIPv6": spec.ipv6,
         "IPAM": {
             "Driver": "" if ipam_driver is None else ipam_driver.name,
-            "Options": {**mapping(ipam_driver.options), SERIAL: "true"}
+            "Options": {**labels_to_dict(ipam_driver.options), SERIAL: "true"}
             if ipam_driver is not None and ipam_driver.options
             else None,
             "Config": None if ipam is None else subnets,
@@ -105,52 +111,52 @@ def network_json(network: Network) -> Json:
         "ConfigFrom": {"Network": spec.config_from},
         "ConfigOnly": False,
         "Containers": None,
-        "Options": None if state is None else _options(state.options),
-        "Labels": None if spec.config_from else _options(spec.labels),
+        "Options": None if state is None else _driver_options_to_json(state.options),
+        "Labels": None if spec.config_from else _driver_options_to_json(spec.labels),
     }
 
 
-def _options(pairs: Labels) -> Json | None:
-    return mapping(pairs) or None
+def _driver_options_to_json(pairs: Labels) -> Json | None:
+    return labels_to_dict(pairs) or None
 
 
-def _subnet_json(subnet: Subnet) -> Json:
+def _subnet_to_json(subnet: Subnet) -> Json:
     return omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
 
 
-def with_port(address: str) -> str:
+def with_default_port(address: str) -> str:
     """Add the default manager port (2377) to an address without a port."""
     return address if ":" in address else f"{address}:{SWARM_PORT}"
 
 
-def node_json(
+def node_to_json(
     node: Node, manager: ManagerStatus | None = None, convert: TimeConversion = int
 ) -> Json:
-    """Convert a node. `manager`: its state as a Raft member, if it is one."""
+    """Convert a node to API JSON. `manager` is its Raft status, if the node is a manager."""
     spec = node.spec
-    shown = metadata_json(node.id, node.meta, convert)
-    shown["Spec"] = {
+    result = metadata_to_json(node.id, node.meta, convert)
+    result["Spec"] = {
         **omit_empty(Name=spec.name if node.name != spec.name else ""),
-        "Labels": mapping(spec.labels),
+        "Labels": labels_to_dict(spec.labels),
         "Role": enum_name(spec.role),
         "Availability": enum_name(spec.availability),
     }
-    shown["Description"] = _description(node.description or NodeDescription())
-    shown["Status"] = {
+    result["Description"] = _node_description_to_json(node.description or NodeDescription())
+    result["Status"] = {
         "State": enum_name(node.status.state),
         **omit_empty(Message=node.status.message, Addr=node.status.address),
     }
     if manager is not None:
-        shown["ManagerStatus"] = {
+        result["ManagerStatus"] = {
             **omit_empty(Leader=manager.leader),
             "Reachability": "reachable" if manager.reachable else "unreachable",
-            "Addr": with_port(manager.address),
+            "Addr": with_default_port(manager.address),
         }
-    return shown
+    return result
 
 
 @lru_cache(maxsize=4096)
-def _description(description: NodeDescription) -> Json:
+def _node_description_to_json(description: NodeDescription) -> Json:
     """Convert a node's description. The result is shared, so callers must not change it."""
     resources = description.resources
     return {
@@ -159,19 +165,19 @@ def _description(description: NodeDescription) -> Json:
         "Resources": omit_empty(
             NanoCPUs=resources.nano_cpus,
             MemoryBytes=resources.memory_bytes,
-            GenericResources=[generic_json(resource) for resource in resources.generic],
+            GenericResources=[generic_resource_to_json(resource) for resource in resources.generic],
         ),
         "Engine": omit_empty(
             EngineVersion=description.engine_version,
-            Labels=mapping(description.engine_labels),
+            Labels=labels_to_dict(description.engine_labels),
             Plugins=[{"Type": kind, "Name": name} for kind, name in description.plugins],
         ),
-        "TLSInfo": trust_json(description.tls),
+        "TLSInfo": tls_info_to_json(description.tls),
     }
 
 
-def cluster_spec_json(spec: ClusterSpec) -> Json:
-    """Convert the settings of a swarm."""
+def cluster_spec_to_json(spec: ClusterSpec) -> Json:
+    """Convert a swarm's cluster spec to API JSON."""
     return {
         "Name": spec.name,
         "Labels": {},
@@ -198,9 +204,9 @@ def cluster_spec_json(spec: ClusterSpec) -> Json:
     }
 
 
-def trust_json(trust: TLSInfo) -> Json:
-    """Convert a node's trusted root and the issuer of its certificate."""
-    subject, key = issuer_in(trust.trust, trust.issuer_key)
+def tls_info_to_json(trust: TLSInfo) -> Json:
+    """Convert a node's root CA certificate and certificate issuer to the API's `TLSInfo`."""
+    subject, key = find_issuer(trust.trust, trust.issuer_key)
     return omit_empty(
         TrustRoot=trust.trust.decode(),
         CertIssuerSubject=base64.b64encode(subject).decode(),
@@ -208,20 +214,20 @@ def trust_json(trust: TLSInfo) -> Json:
     )
 
 
-def secret_or_config_json(item: SecretOrConfig) -> Json:
-    """Convert a secret or config; only a config shows its content."""
+def secret_or_config_to_json(item: SecretOrConfig) -> Json:
+    """Convert a secret or config to API JSON. The data is included only for configs."""
     spec = item.spec
-    shown = metadata_json(item.id, item.meta)
-    shown["Spec"] = {"Name": spec.name, "Labels": mapping(spec.labels)}
+    result = metadata_to_json(item.id, item.meta)
+    result["Spec"] = {"Name": spec.name, "Labels": labels_to_dict(spec.labels)}
     if isinstance(item, Config):
-        shown["Spec"]["Data"] = base64.b64encode(spec.data).decode()
-    shown["Spec"] |= omit_empty(Driver={"Name": spec.driver} if spec.driver else {})
-    shown["Spec"] |= omit_empty(Templating={"Name": spec.templating} if spec.templating else {})
-    return shown
+        result["Spec"]["Data"] = base64.b64encode(spec.data).decode()
+    result["Spec"] |= omit_empty(Driver={"Name": spec.driver} if spec.driver else {})
+    result["Spec"] |= omit_empty(Templating={"Name": spec.templating} if spec.templating else {})
+    return result
 
 
-def generic_json(resource: GenericResource) -> Json:
-    """Convert a generic resource, counted or named."""
+def generic_resource_to_json(resource: GenericResource) -> Json:
+    """Convert a discrete or named generic resource to API JSON."""
     if resource.value:
         return {"NamedResourceSpec": {"Kind": resource.kind, "Value": resource.value}}
     return {"DiscreteResourceSpec": {"Kind": resource.kind, **omit_empty(Value=resource.count)}}
@@ -241,42 +247,46 @@ _STATES = {
 }
 
 
-def volume_json(volume: Volume) -> Json:
-    """Convert a cluster volume; `Info` is missing until the plugin has created it."""
+def volume_to_json(volume: Volume) -> Json:
+    """Convert a cluster volume to API JSON. `Info` is omitted until the plugin has created it."""
     spec, driver = volume.spec, volume.spec.driver
-    assert driver is not None, "every cluster volume has one"
+    assert driver is not None, "expected the cluster volume to have a driver"
     info = volume.info
-    info_field = {} if info is None else {"Info": _info_json(info.volume_id, info.accessible)}
+    info_field = (
+        {} if info is None else {"Info": _volume_info_to_json(info.volume_id, info.accessible)}
+    )
     published = [
         {"NodeID": status.node_id, "State": _STATES[status.state]} for status in volume.publications
     ]
-    created = pretty_time(moment(volume.meta.created_at)).removesuffix("utc") + "UTC"
+    created = (
+        format_pretty_time(format_api_timestamp(volume.meta.created_at)).removesuffix("utc") + "UTC"
+    )
     return {
         "ClusterVolume": {
-            **metadata_json(volume.id, volume.meta),
-            "Spec": _spec_json(spec),
+            **metadata_to_json(volume.id, volume.meta),
+            "Spec": _volume_spec_to_json(spec),
             **omit_empty(PublishStatus=published),
             **info_field,
         },
         "CreatedAt": created,
         "Driver": driver.name,
-        "Labels": mapping(spec.labels) or None,
+        "Labels": labels_to_dict(spec.labels) or None,
         "Mountpoint": "",
         "Name": spec.name,
-        "Options": mapping(driver.options) or None,
+        "Options": labels_to_dict(driver.options) or None,
         "Scope": "global",
     }
 
 
-def _spec_json(spec: VolumeSpec) -> Json:
-    assert spec.access is not None, "every cluster volume has one"
-    needs = omit_empty(
-        Requisite=_topologies_json(spec.required), Preferred=_topologies_json(spec.preferred)
+def _volume_spec_to_json(spec: VolumeSpec) -> Json:
+    assert spec.access is not None, "expected the cluster volume to have an access mode"
+    requirements = omit_empty(
+        Requisite=_topologies_to_json(spec.required), Preferred=_topologies_to_json(spec.preferred)
     )
     return {
         **omit_empty(Group=spec.group),
-        "AccessMode": _access_json(spec.access),
-        "AccessibilityRequirements": needs,
+        "AccessMode": _access_mode_to_json(spec.access),
+        "AccessibilityRequirements": requirements,
         "CapacityRange": {"RequiredBytes": spec.required_bytes, "LimitBytes": spec.limit_bytes},
         **omit_empty(
             Secrets=[{"Key": secret.key, "Secret": secret.secret_id} for secret in spec.secrets]
@@ -285,14 +295,14 @@ def _spec_json(spec: VolumeSpec) -> Json:
     }
 
 
-def _access_json(access: AccessMode) -> Json:
+def _access_mode_to_json(access: AccessMode) -> Json:
     kind = "MountVolume" if access.kind == "mount" else "BlockVolume"
     return {"Scope": enum_name(access.scope), "Sharing": SHARING[access.sharing], kind: {}}
 
 
-def _info_json(id: str, accessible: Sequence[Topology]) -> Json:
-    return omit_empty(VolumeID=id, AccessibleTopology=_topologies_json(accessible))
+def _volume_info_to_json(id: str, accessible: Sequence[Topology]) -> Json:
+    return omit_empty(VolumeID=id, AccessibleTopology=_topologies_to_json(accessible))
 
 
-def _topologies_json(topologies: Sequence[Topology]) -> list[Json]:
-    return [{"Segments": mapping(topology)} for topology in topologies]
+def _topologies_to_json(topologies: Sequence[Topology]) -> list[Json]:
+    return [{"Segments": labels_to_dict(topology)} for topology in topologies]

@@ -1,4 +1,4 @@
-"""Converts the `Privileges` of a service's containers, in both directions.
+"""Converts the `Privileges` field of a container spec to and from Engine API JSON.
 
 Source: moby daemon/cluster/convert/container.go, daemon/cluster/executor/container/container.go.
 """
@@ -11,8 +11,11 @@ from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.swarm.base.engine import ContainerOptions, Security, SELinuxContext
 
 
-def read_security(privileges: Json) -> Security | None:
-    """Convert decoded `Privileges` but their credentials. Unknown modes become `default`."""
+def read_security_options(privileges: Json) -> Security | None:
+    """Convert the `Privileges` JSON of a container spec to security settings.
+
+    The credential spec inside `Privileges` is not converted here.
+    """
     for key, modes in (("Seccomp", ("unconfined", "custom")), ("AppArmor", ("disabled",))):
         if key in privileges and privileges[key].get("Mode") not in modes:
             privileges[key]["Mode"] = "default"
@@ -27,20 +30,20 @@ def read_security(privileges: Json) -> Security | None:
     return None if security == Security() else security
 
 
-def privileges_json(options: ContainerOptions) -> Json:
-    """Convert the credentials and security settings of a container; empty if it has neither."""
+def privileges_to_json(options: ContainerOptions) -> Json:
+    """Convert a container's credential spec and security settings to JSON, if it has any."""
     credentials, security = options.credential_spec, options.security or Security()
     if credentials is None and options.security is None:
         return {}
-    shown: Json = {"CredentialSpec": None, "SELinuxContext": None}
+    result: Json = {"CredentialSpec": None, "SELinuxContext": None}
     if credentials is not None:
-        places = {"Config": "", "File": "", "Registry": ""}
-        shown["CredentialSpec"] = places | {credentials.source.title(): credentials.location}
+        sources = {"Config": "", "File": "", "Registry": ""}
+        result["CredentialSpec"] = sources | {credentials.source.title(): credentials.location}
     if (context := security.selinux) is not None:
         names = {"User": context.user, "Role": context.role, "Type": context.type}
-        shown["SELinuxContext"] = {"Disable": context.disable, **names, "Level": context.level}
+        result["SELinuxContext"] = {"Disable": context.disable, **names, "Level": context.level}
     profile = base64.b64encode(security.seccomp_profile).decode()
-    return shown | omit_empty(
+    return result | omit_empty(
         Seccomp=omit_empty(Mode=security.seccomp, Profile=profile),
         AppArmor=omit_empty(Mode=security.apparmor),
         NoNewPrivileges=security.no_new_privileges,

@@ -1,4 +1,4 @@
-"""Services and their tasks as JSON of Docker's Engine API.
+"""Converts services and tasks to the JSON of the Docker Engine API.
 
 Source: Docker Engine API 1.41, as recorded; moby daemon/cluster/convert/service.go, container.go,
 task.go.
@@ -12,17 +12,17 @@ from collections.abc import Iterable
 from simswarm.docker.api.object_json import (
     Json,
     TimeConversion,
-    dashed,
+    dashed_enum_name,
     enum_name,
-    generic_json,
-    mapping,
-    metadata_json,
+    generic_resource_to_json,
+    labels_to_dict,
+    metadata_to_json,
     omit_empty,
 )
-from simswarm.docker.api.privileges import privileges_json
-from simswarm.docker.spec_fields import default_settings
-from simswarm.docker.units import moment
-from simswarm.docker.values import size
+from simswarm.docker.api.privileges import privileges_to_json
+from simswarm.docker.spec_fields import with_default_settings
+from simswarm.docker.units import format_api_timestamp
+from simswarm.docker.values import parse_size
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import (
@@ -54,101 +54,106 @@ from simswarm.swarm.model.specs import (
 )
 
 
-def service_json(
+def service_to_json(
     service: Service, *, with_defaults: bool = False, tasks: Iterable[Task] | None = None
 ) -> Json:
-    """Convert a service.
+    """Convert a service to API JSON.
 
     Args:
         service: The service.
-        with_defaults: Fill in Swarm's defaults where the spec says nothing.
-        tasks: Tasks to count for the service's status; None: leave the status out.
+        with_defaults: Fill in Swarm's defaults for settings that the spec leaves unset.
+        tasks: The tasks to count for `ServiceStatus`. If None, that field is omitted.
     """
-    spec = default_settings(service.spec) if with_defaults else service.spec
-    shown = metadata_json(service.id, service.meta)
-    shown["Spec"] = spec_json(spec)
+    spec = with_default_settings(service.spec) if with_defaults else service.spec
+    result = metadata_to_json(service.id, service.meta)
+    result["Spec"] = service_spec_to_json(spec)
     if service.previous_spec is not None:
-        shown["PreviousSpec"] = spec_json(service.previous_spec)
-    shown["Endpoint"] = _endpoint(service)
+        result["PreviousSpec"] = service_spec_to_json(service.previous_spec)
+    result["Endpoint"] = _endpoint_to_json(service)
     if service.update_status is not None:
-        shown["UpdateStatus"] = _update_status(service.update_status)
+        result["UpdateStatus"] = _update_status_to_json(service.update_status)
     if tasks is not None:
-        shown["ServiceStatus"] = status_json(service, tasks)
+        result["ServiceStatus"] = service_status_to_json(service, tasks)
     if service.job is not None:
-        shown["JobStatus"] = {
+        result["JobStatus"] = {
             "JobIteration": omit_empty(Index=service.job.iteration),
-            "LastExecution": moment(service.job.last_execution),
+            "LastExecution": format_api_timestamp(service.job.last_execution),
         }
-    return shown
+    return result
 
 
-def status_json(service: Service, tasks: Iterable[Task]) -> Json:
-    """Count the tasks of a service that run, should run and are completed.
+def service_status_to_json(service: Service, tasks: Iterable[Task]) -> Json:
+    """Return a service's `ServiceStatus`: the numbers of running, desired and completed tasks.
 
     Source: swarmkit manager/controlapi/service.go (ListServiceStatuses).
     """
     iteration = None if service.job is None else service.job.iteration
-    own = [one for one in tasks if one.service_id == service.id and one.job_iteration == iteration]
-    running = sum(one.status.state == TaskState.RUNNING for one in own)
-    completed = sum(one.status.state == TaskState.COMPLETE for one in own)
+    service_tasks = [
+        task for task in tasks if task.service_id == service.id and task.job_iteration == iteration
+    ]
+    running = sum(task.status.state == TaskState.RUNNING for task in service_tasks)
+    completed = sum(task.status.state == TaskState.COMPLETE for task in service_tasks)
     match service.spec.mode:
         case Replicated(replicas=desired):
             completed = 0
         case ReplicatedJob(max_concurrent=desired):
             pass
         case Global():
-            desired = sum(one.desired_state == TaskState.RUNNING for one in own)
+            desired = sum(task.desired_state == TaskState.RUNNING for task in service_tasks)
             completed = 0
         case GlobalJob():
             desired = sum(
-                one.desired_state == TaskState.COMPLETE and one.status.state != TaskState.COMPLETE
-                for one in own
+                task.desired_state == TaskState.COMPLETE and task.status.state != TaskState.COMPLETE
+                for task in service_tasks
             )
     return {"RunningTasks": running, "DesiredTasks": desired, "CompletedTasks": completed}
 
 
-def spec_json(spec: ServiceSpec) -> Json:
-    """Convert a service's spec."""
-    shown: Json = {
+def service_spec_to_json(spec: ServiceSpec) -> Json:
+    """Convert a service spec to API JSON."""
+    result: Json = {
         "Name": spec.name,
-        "Labels": mapping(spec.labels),
-        "TaskTemplate": {**task_spec_json(spec.task), "Runtime": spec.task.runtime.kind},
-        "Mode": _mode(spec.mode),
+        "Labels": labels_to_dict(spec.labels),
+        "TaskTemplate": {**task_spec_to_json(spec.task), "Runtime": spec.task.runtime.kind},
+        "Mode": _service_mode_to_json(spec.mode),
     }
     if spec.update is not None:
-        shown["UpdateConfig"] = _policy(spec.update)
+        result["UpdateConfig"] = _update_config_to_json(spec.update)
     if spec.rollback is not None:
-        shown["RollbackConfig"] = _policy(spec.rollback)
+        result["RollbackConfig"] = _update_config_to_json(spec.rollback)
     if spec.endpoint is not None:
-        shown["EndpointSpec"] = _endpoint_spec(spec.endpoint)
-    return shown
+        result["EndpointSpec"] = _endpoint_spec_to_json(spec.endpoint)
+    return result
 
 
-def task_spec_json(task: TaskSpec) -> Json:
-    """Convert the template of a service's tasks."""
-    shown: Json = {
-        "ContainerSpec": _container(task.container),
+def task_spec_to_json(task: TaskSpec) -> Json:
+    """Convert a service's task template to API JSON."""
+    result: Json = {
+        "ContainerSpec": _container_to_json(task.container),
         "Resources": {
-            "Limits": {**_amount(task.limits), **omit_empty(Pids=task.container.options.pids)},
-            "Reservations": _amount(task.reservations),
+            "Limits": {
+                **_resources_to_json(task.limits),
+                **omit_empty(Pids=task.container.options.pids),
+            },
+            "Reservations": _resources_to_json(task.reservations),
         },
     }
     settings = task.container.options
     swap = {"SwapBytes": settings.swap_bytes, "MemorySwappiness": settings.swappiness}
-    shown["Resources"] |= {key: value for key, value in swap.items() if value is not None}
+    result["Resources"] |= {key: value for key, value in swap.items() if value is not None}
     if task.restart is not None:
-        shown["RestartPolicy"] = _restart(task.restart)
-    shown["Placement"] = _placement(task.placement)
+        result["RestartPolicy"] = _restart_policy_to_json(task.restart)
+    result["Placement"] = _placement_to_json(task.placement)
     if task.networks:
-        shown["Networks"] = [reference_json(one) for one in task.networks]
-    options = mapping(task.container.options.log_options)
+        result["Networks"] = [network_reference_to_json(network) for network in task.networks]
+    options = labels_to_dict(task.container.options.log_options)
     if task.log_driver or options:
-        shown["LogDriver"] = {"Name": task.log_driver, **omit_empty(Options=options)}
-    shown["ForceUpdate"] = task.force_update
-    return shown
+        result["LogDriver"] = {"Name": task.log_driver, **omit_empty(Options=options)}
+    result["ForceUpdate"] = task.force_update
+    return result
 
 
-def _mode(mode: ServiceMode) -> Json:
+def _service_mode_to_json(mode: ServiceMode) -> Json:
     match mode:
         case Replicated(replicas=replicas):
             return {"Replicated": {"Replicas": replicas}}
@@ -160,11 +165,11 @@ def _mode(mode: ServiceMode) -> Json:
             return {"GlobalJob": {}}
 
 
-def _container(container: ContainerSpec) -> Json:
+def _container_to_json(container: ContainerSpec) -> Json:
     options = container.options
-    shown: Json = {"Image": container.image}
-    shown |= omit_empty(
-        Labels=mapping(container.labels),
+    result: Json = {"Image": container.image}
+    result |= omit_empty(
+        Labels=labels_to_dict(container.labels),
         Command=list(container.command),
         Args=list(container.args),
         Hostname=container.hostname,
@@ -172,81 +177,92 @@ def _container(container: ContainerSpec) -> Json:
         Dir=options.directory,
         User=options.user,
         Groups=list(options.groups),
-        Privileges=privileges_json(options),
+        Privileges=privileges_to_json(options),
         Init=options.init,
         StopSignal=container.stop_signal,
         TTY=options.tty,
         OpenStdin=options.open_stdin,
         ReadOnly=options.read_only,
-        Mounts=[mount_json(one) for one in container.mounts],
+        Mounts=[mount_to_json(mount) for mount in container.mounts],
     )
     if container.stop_grace is not None:
-        shown["StopGracePeriod"] = container.stop_grace
+        result["StopGracePeriod"] = container.stop_grace
     if container.health is not None:
-        shown["Healthcheck"] = health_json(container.health)
-    shown |= omit_empty(Hosts=list(options.hosts))
-    shown["DNSConfig"] = omit_empty(
+        result["Healthcheck"] = health_check_to_json(container.health)
+    result |= omit_empty(Hosts=list(options.hosts))
+    result["DNSConfig"] = omit_empty(
         Nameservers=list(options.nameservers),
         Search=list(options.dns_search),
         Options=list(options.dns_options),
     )
-    for kind, wanted in (("Secret", container.secrets), ("Config", container.configs)):
-        if wanted:
-            shown[f"{kind}s"] = [_file(kind, one) for one in wanted]
+    for kind, references in (("Secret", container.secrets), ("Config", container.configs)):
+        if references:
+            result[f"{kind}s"] = [
+                _file_reference_to_json(kind, reference) for reference in references
+            ]
     credentials = options.credential_spec
     if credentials is not None and credentials.config_name:
         used = {"ConfigID": credentials.location, "ConfigName": credentials.config_name}
-        shown.setdefault("Configs", []).append({**used, "Runtime": {}})
-    shown["Isolation"] = options.isolation or "default"
-    shown |= omit_empty(
-        Sysctls=mapping(options.sysctls),
+        result.setdefault("Configs", []).append({**used, "Runtime": {}})
+    result["Isolation"] = options.isolation or "default"
+    result |= omit_empty(
+        Sysctls=labels_to_dict(options.sysctls),
         CapabilityAdd=list(options.capabilities_add),
         CapabilityDrop=list(options.capabilities_drop),
-        Ulimits=[{"Name": one.name, "Hard": one.hard, "Soft": one.soft} for one in options.ulimits],
+        Ulimits=[
+            {"Name": ulimit.name, "Hard": ulimit.hard, "Soft": ulimit.soft}
+            for ulimit in options.ulimits
+        ],
         OomScoreAdj=options.oom_score_adj,
     )
-    return shown
+    return result
 
 
-def mount_json(mount: Mount) -> Json:
-    """Convert a mount; see `values.mount` for the names of its options."""
+def mount_to_json(mount: Mount) -> Json:
+    """Convert a mount to API JSON. The option names are those of `values.parse_mount`."""
     options = dict(mount.options)
 
-    def below(prefix: str) -> dict[str, str]:
-        given = options.items()
-        return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
+    def get_options_with_prefix(prefix: str) -> dict[str, str]:
+        pairs = options.items()
+        return {key.removeprefix(prefix): value for key, value in pairs if key.startswith(prefix)}
 
-    shown = {"Type": mount.kind, **omit_empty(Source=mount.source, Target=mount.target)}
-    shown |= omit_empty(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
-    spread, nested = options.get("bind.propagation"), options.get("bind.nonrecursive")
+    result = {"Type": mount.kind, **omit_empty(Source=mount.source, Target=mount.target)}
+    result |= omit_empty(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
+    propagation, nonrecursive = options.get("bind.propagation"), options.get("bind.nonrecursive")
     driver = omit_empty(
-        Name=mount.driver or options.get("driver", ""), Options=below("driver_opts.")
+        Name=mount.driver or options.get("driver", ""),
+        Options=get_options_with_prefix("driver_opts."),
     )
-    if spread or nested:
-        shown["BindOptions"] = omit_empty(
-            Propagation=spread or "rprivate", NonRecursive=bool(nested)
+    if propagation or nonrecursive:
+        result["BindOptions"] = omit_empty(
+            Propagation=propagation or "rprivate", NonRecursive=bool(nonrecursive)
         )
     volume = omit_empty(
         NoCopy=bool(options.get("volume.nocopy")),
-        Labels=below("labels."),
+        Labels=get_options_with_prefix("labels."),
         Subpath=options.get("volume.subpath"),
         DriverConfig=driver,
     )
     tmpfs = omit_empty(
-        SizeBytes=size(options.get("tmpfs.size", "0")),
+        SizeBytes=parse_size(options.get("tmpfs.size", "0")),
         Mode=int(options.get("tmpfs.mode", "0")),
         Options=json.loads(options.get("tmpfs.options", "[]")),
     )
-    return shown | omit_empty(VolumeOptions=volume, TmpfsOptions=tmpfs)
+    return result | omit_empty(VolumeOptions=volume, TmpfsOptions=tmpfs)
 
 
-def _file(kind: str, wanted: Reference) -> Json:
-    target = {"Name": wanted.file, "UID": wanted.uid, "GID": wanted.gid, "Mode": wanted.mode}
-    return {"File": target, f"{kind}ID": wanted.id, f"{kind}Name": wanted.name}
+def _file_reference_to_json(kind: str, reference: Reference) -> Json:
+    target = {
+        "Name": reference.file,
+        "UID": reference.uid,
+        "GID": reference.gid,
+        "Mode": reference.mode,
+    }
+    return {"File": target, f"{kind}ID": reference.id, f"{kind}Name": reference.name}
 
 
-def health_json(check: HealthCheck) -> Json:
-    """Convert a health check."""
+def health_check_to_json(check: HealthCheck) -> Json:
+    """Convert a health check to API JSON."""
     return omit_empty(
         Test=list(check.test),
         Interval=check.interval,
@@ -257,33 +273,35 @@ def health_json(check: HealthCheck) -> Json:
     )
 
 
-def _amount(amount: Resources) -> Json:
+def _resources_to_json(amount: Resources) -> Json:
     return omit_empty(
         NanoCPUs=amount.nano_cpus,
         MemoryBytes=amount.memory_bytes,
-        GenericResources=[generic_json(one) for one in amount.generic],
+        GenericResources=[generic_resource_to_json(resource) for resource in amount.generic],
     )
 
 
-def _restart(policy: RestartPolicy) -> Json:
+def _restart_policy_to_json(policy: RestartPolicy) -> Json:
     return {
-        "Condition": dashed(policy.condition),
+        "Condition": dashed_enum_name(policy.condition),
         **({} if policy.delay is None else {"Delay": policy.delay}),
         "MaxAttempts": policy.max_attempts,
         **({} if policy.window is None else {"Window": policy.window}),
     }
 
 
-def _placement(placement: Placement) -> Json:
+def _placement_to_json(placement: Placement) -> Json:
     return omit_empty(
         Constraints=list(placement.constraints),
-        Preferences=[{"Spread": {"SpreadDescriptor": one}} for one in placement.preferences],
+        Preferences=[
+            {"Spread": {"SpreadDescriptor": preference}} for preference in placement.preferences
+        ],
         MaxReplicas=placement.max_replicas,
         Platforms=[{"Architecture": arch, "OS": os} for os, arch in placement.platforms],
     )
 
 
-def _policy(policy: UpdateConfig) -> Json:
+def _update_config_to_json(policy: UpdateConfig) -> Json:
     ratio = policy.max_failure_ratio
     return {
         "Parallelism": policy.parallelism,
@@ -291,29 +309,29 @@ def _policy(policy: UpdateConfig) -> Json:
         "FailureAction": enum_name(policy.failure_action),
         **omit_empty(Monitor=policy.monitor),
         "MaxFailureRatio": int(ratio) if ratio == int(ratio) else ratio,
-        "Order": dashed(policy.order),
+        "Order": dashed_enum_name(policy.order),
     }
 
 
-def _endpoint_spec(endpoint: EndpointSpec) -> Json:
+def _endpoint_spec_to_json(endpoint: EndpointSpec) -> Json:
     mode = "dnsrr" if endpoint.mode is EndpointMode.DNSRR else "vip"
-    return {"Mode": mode, **omit_empty(Ports=[port_json(one) for one in endpoint.ports])}
+    return {"Mode": mode, **omit_empty(Ports=[port_to_json(port) for port in endpoint.ports])}
 
 
-def _endpoint(service: Service) -> Json:
+def _endpoint_to_json(service: Service) -> Json:
     """Convert the ports and addresses that were allocated for a service, if any."""
-    given = service.endpoint
-    if given is None:
+    endpoint = service.endpoint
+    if endpoint is None:
         return {"Spec": {}}
     return {
-        "Spec": {} if given.spec is None else _endpoint_spec(given.spec),
-        **omit_empty(Ports=[port_json(one) for one in given.ports]),
-        **virtual_json(given),
+        "Spec": {} if endpoint.spec is None else _endpoint_spec_to_json(endpoint.spec),
+        **omit_empty(Ports=[port_to_json(port) for port in endpoint.ports]),
+        **virtual_ips_to_json(endpoint),
     }
 
 
-def port_json(port: Port) -> Json:
-    """Convert a published port."""
+def port_to_json(port: Port) -> Json:
+    """Convert a published port to API JSON."""
     return {
         **omit_empty(Name=port.name),
         "Protocol": port.protocol,
@@ -323,67 +341,90 @@ def port_json(port: Port) -> Json:
     }
 
 
-def _update_status(status: UpdateStatus) -> Json:
+def _update_status_to_json(status: UpdateStatus) -> Json:
     return {
         "State": enum_name(status.state),
-        **({} if status.started_at is None else {"StartedAt": moment(status.started_at)}),
-        **({} if status.completed_at is None else {"CompletedAt": moment(status.completed_at)}),
+        **(
+            {}
+            if status.started_at is None
+            else {"StartedAt": format_api_timestamp(status.started_at)}
+        ),
+        **(
+            {}
+            if status.completed_at is None
+            else {"CompletedAt": format_api_timestamp(status.completed_at)}
+        ),
         "Message": status.message,
     }
 
 
-def task_json(task: Task, spec: Json | None = None, convert: TimeConversion = int) -> Json:
-    """Convert a task. `spec`: its converted spec, if known. `convert` changes its times."""
-    shown = metadata_json(task.id, task.meta, convert)
+def task_to_json(task: Task, spec: Json | None = None, convert: TimeConversion = int) -> Json:
+    """Convert a task to API JSON.
+
+    Args:
+        task: The task.
+        spec: The JSON of the task's spec, if the caller has already converted it.
+        convert: A function that is applied to the task's timestamps.
+    """
+    result = metadata_to_json(task.id, task.meta, convert)
     status = task.status
-    shown["Labels"] = {}
-    shown["Spec"] = spec or task_spec_json(task.spec)
-    shown["ServiceID"] = task.service_id
-    shown |= omit_empty(Slot=task.slot, NodeID=task.node_id)
-    shown["Status"] = {
-        "Timestamp": moment(convert(status.timestamp)),
+    result["Labels"] = {}
+    result["Spec"] = spec or task_spec_to_json(task.spec)
+    result["ServiceID"] = task.service_id
+    result |= omit_empty(Slot=task.slot, NodeID=task.node_id)
+    result["Status"] = {
+        "Timestamp": format_api_timestamp(convert(status.timestamp)),
         "State": STATE_NAMES[status.state],
         **omit_empty(Message=status.message, Err=status.error),
     }
     if status.container is not None:
-        shown["Status"]["ContainerStatus"] = {
+        result["Status"]["ContainerStatus"] = {
             "ContainerID": status.container.id,
             "PID": status.container.pid,
             "ExitCode": status.container.exit_code or 0,
         }
-    shown["Status"]["PortStatus"] = {}
-    shown["DesiredState"] = STATE_NAMES[task.desired_state]
+    result["Status"]["PortStatus"] = {}
+    result["DesiredState"] = STATE_NAMES[task.desired_state]
     if task.generic:
-        shown["GenericResources"] = [generic_json(one) for one in task.generic]
+        result["GenericResources"] = [
+            generic_resource_to_json(resource) for resource in task.generic
+        ]
     if task.job_iteration is not None:
-        shown["JobIteration"] = omit_empty(Index=task.job_iteration)
-    return shown | attachments_json(task)
+        result["JobIteration"] = omit_empty(Index=task.job_iteration)
+    return result | attachments_to_json(task)
 
 
-def reference_json(reference: NetworkReference) -> Json:
-    """Convert a reference to a network in a task's spec."""
+def network_reference_to_json(reference: NetworkReference) -> Json:
+    """Convert a network reference of a task spec to API JSON."""
     return {
         "Target": reference.target,
-        **omit_empty(Aliases=list(reference.aliases), DriverOpts=mapping(reference.driver_options)),
+        **omit_empty(
+            Aliases=list(reference.aliases), DriverOpts=labels_to_dict(reference.driver_options)
+        ),
     }
 
 
-def virtual_json(endpoint: Endpoint | None) -> Json:
-    """Convert a service's virtual addresses, if it has any."""
-    given = () if endpoint is None else endpoint.virtual_ips
+def virtual_ips_to_json(endpoint: Endpoint | None) -> Json:
+    """Return the `VirtualIPs` field of an endpoint, or `{}` if it has no virtual IPs."""
+    addresses = () if endpoint is None else endpoint.virtual_ips
     return omit_empty(
-        VirtualIPs=[omit_empty(NetworkID=one.network_id, Addr=one.address) for one in given]
+        VirtualIPs=[
+            omit_empty(NetworkID=address.network_id, Addr=address.address) for address in addresses
+        ]
     )
 
 
-def attachments_json(task: Task) -> Json:
-    """Convert the networks that a task is attached to, if any."""
+def attachments_to_json(task: Task) -> Json:
+    """Return the `NetworksAttachments` field of a task, or `{}` if it has no networks."""
     return omit_empty(
         NetworksAttachments=[
             {
-                "Network": {"ID": one.network_id, "Spec": {"Name": one.name, "Scope": "swarm"}},
-                **omit_empty(Addresses=list(one.addresses)),
+                "Network": {
+                    "ID": network.network_id,
+                    "Spec": {"Name": network.name, "Scope": "swarm"},
+                },
+                **omit_empty(Addresses=list(network.addresses)),
             }
-            for one in task.networks
+            for network in task.networks
         ]
     )

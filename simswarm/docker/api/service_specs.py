@@ -1,4 +1,4 @@
-"""Converts a service's spec from JSON to the model: the reverse of `api_service_json.py`.
+"""Converts Engine API JSON to a `ServiceSpec`; the inverse of `service_json.py`.
 
 The functions complete the JSON in place with the defaults that dockerd stores.
 
@@ -14,11 +14,11 @@ from enum import IntEnum
 from typing import Any, TypeVar
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.errors import ApiError, api_error, not_simulated
-from simswarm.docker.api.object_json import Json, dashed, omit_empty
-from simswarm.docker.api.privileges import read_security
-from simswarm.docker.api.versions import SERVICE_SPEC, Api, in_version
-from simswarm.docker.errors import rpc_error
+from simswarm.docker.api.errors import ApiError, build_not_simulated_error, to_api_error
+from simswarm.docker.api.object_json import Json, dashed_enum_name, omit_empty
+from simswarm.docker.api.privileges import read_security_options
+from simswarm.docker.api.versions import SERVICE_SPEC, Api, drop_fields_not_in_version
+from simswarm.docker.errors import format_rpc_error
 from simswarm.docker.values import MAX_REPLICAS
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.swarm.base.values import labels
@@ -26,7 +26,7 @@ from simswarm.swarm.model import specs
 from simswarm.swarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.secrets_configs import Reference
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.model.volumes import CLUSTER
 
 Member = TypeVar("Member", bound=IntEnum)
@@ -34,25 +34,27 @@ _MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe", CLUSTER)
 _PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 
 
-def service_spec(body: Json) -> specs.ServiceSpec:
-    """Convert a decoded `ServiceSpec` whose networks are given by id.
+def convert_service_spec(body: Json) -> specs.ServiceSpec:
+    """Convert the decoded JSON of a service spec to a `ServiceSpec`.
+
+    The JSON must refer to networks by ID.
 
     Raises:
-        ApiError: dockerd refuses it before it asks the swarm.
+        ApiError: dockerd would refuse the spec before forwarding it to swarmkit.
     """
     return specs.ServiceSpec(
         name=body.get("Name", ""),
-        task=_task(body["TaskTemplate"], body.get("Networks", ())),
+        task=_read_task_spec(body["TaskTemplate"], body.get("Networks", ())),
         labels=labels(body["Labels"]),
-        update=_update_config(body.get("UpdateConfig")),
-        rollback=_update_config(body.get("RollbackConfig")),
+        update=_read_update_config(body.get("UpdateConfig")),
+        rollback=_read_update_config(body.get("RollbackConfig")),
         endpoint=read_endpoint(body.get("EndpointSpec")),
-        mode=_mode(body["Mode"]),
+        mode=_read_service_mode(body["Mode"]),
     )
 
 
 def with_defaults(body: Json) -> Json:
-    """Return a spec with the values that `insertDefaults` adds."""
+    """Return the JSON of a service spec with defaults filled in, as for `?insertDefaults=true`."""
     body = deepcopy(body)
     task = body["TaskTemplate"]
     task["ContainerSpec"] = {"StopGracePeriod": STOP_GRACE, "DNSConfig": {}} | task["ContainerSpec"]
@@ -65,13 +67,16 @@ def with_defaults(body: Json) -> Json:
     return dict(decode(body, "swarm.ServiceSpec"))
 
 
-def as_accepted(body: Json, api: Api) -> Json:
-    """Return a decoded spec without the fields that the engine or the client's version lacks.
+def drop_unsupported_fields(body: Json, api: Api) -> Json:
+    """Return a decoded spec without the fields that the engine or the API version doesn't support.
 
     Raises:
-        ApiError: the engine doesn't have the type of a mount.
+        ApiError: The engine does not support the type of a mount.
     """
-    body, rules = in_version(body, SERVICE_SPEC, api), rules_of(api.release)
+    body, rules = (
+        drop_fields_not_in_version(body, SERVICE_SPEC, api),
+        get_version_rules(api.release),
+    )
     container = body["TaskTemplate"].get("ContainerSpec", {})
     if "Privileges" in container and api.newest >= 44:
         container["Privileges"].setdefault("NoNewPrivileges", False)
@@ -85,18 +90,24 @@ def as_accepted(body: Json, api: Api) -> Json:
     return body
 
 
-def enum_field(
+def read_enum_field(
     body: Json, key: str, default: Member, error: str, *, any_case: bool = False
 ) -> Member:
-    """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
-    members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
+    """Parse the enum field `key`. `error` is the format string for an unknown value."""
+    members: dict[str, Member] = {
+        dashed_enum_name(item): item for item in (default, *type(default))
+    }
     if not any_case and key in body and body[key] not in members:
         raise ApiError(400, error.format(body[key]))
-    return members[_word(body, key, list(members), error)]
+    return members[_read_choice(body, key, list(members), error)]
 
 
-def _word(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
-    """Read one of the known words. The first is the default; without `error` also if unknown."""
+def _read_choice(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
+    """Normalize `body[key]` in place to one of the `known` values, and return it.
+
+    The first known value is the default. An unknown value raises `ApiError` if `error` is given,
+    and becomes the default otherwise.
+    """
     word = body.get(key, known[0]).lower()
     if word not in known and error:
         raise ApiError(400, error.format(body[key]))
@@ -104,21 +115,21 @@ def _word(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
     return body[key]
 
 
-def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
+def _read_task_spec(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
     runtime = task.setdefault("Runtime", "container")
     if runtime not in ("container", "plugin"):
         raise ApiError(400, "unsupported runtime")
     if ("ContainerSpec" in task) != (runtime == "container"):
         raise ApiError(400, "mismatched Runtime and *Spec fields")
     if runtime == "plugin":
-        raise not_simulated("services that run plugins")
+        raise build_not_simulated_error("services that run plugins")
     resources, placement = task.get("Resources", {}), task.get("Placement", {})
     placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
     return specs.TaskSpec(
-        container=_container(task),
+        container=_read_container_spec(task),
         reservations=read_resources(resources.get("Reservations", {})),
         limits=read_resources(resources.get("Limits", {})),
-        restart=_restart_policy(task.get("RestartPolicy")),
+        restart=_read_restart_policy(task.get("RestartPolicy")),
         placement=specs.Placement(
             tuple(placement.get("Constraints", ())),
             tuple(item["Spread"]["SpreadDescriptor"] for item in placement["Preferences"]),
@@ -139,7 +150,7 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
     )
 
 
-def _container(task: Json) -> specs.ContainerSpec:
+def _read_container_spec(task: Json) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
     dns, resources = body.get("DNSConfig", {}), task.get("Resources", {})
     if "SwapBytes" in resources and "MemoryBytes" not in resources.get("Limits", {}):
@@ -158,8 +169,8 @@ def _container(task: Json) -> specs.ContainerSpec:
         tty=body.get("TTY", False),
         open_stdin=body.get("OpenStdin", False),
         read_only="ReadOnly" in body,
-        isolation=_isolation(body),
-        credential_spec=_credential_spec(body),
+        isolation=_read_isolation(body),
+        credential_spec=_read_credential_spec(body),
         pids=resources.get("Limits", {}).get("Pids", 0),
         hosts=tuple(body.get("Hosts", ())),
         nameservers=tuple(dns.get("Nameservers", ())),
@@ -172,7 +183,7 @@ def _container(task: Json) -> specs.ContainerSpec:
             Ulimit(item["Name"], item["Soft"], item["Hard"]) for item in body.get("Ulimits", ())
         ),
         log_options=labels(task.get("LogDriver", {}).get("Options", {})),
-        security=read_security(body.get("Privileges", {})),
+        security=read_security_options(body.get("Privileges", {})),
         oom_score_adj=body.get("OomScoreAdj", 0),
         swap_bytes=resources.get("SwapBytes"),
         swappiness=resources.get("MemorySwappiness"),
@@ -184,37 +195,37 @@ def _container(task: Json) -> specs.ContainerSpec:
         env=tuple(body.get("Env", ())),
         hostname=body.get("Hostname", ""),
         labels=labels(body.get("Labels", {})),
-        health=_health_check(body.get("Healthcheck")),
+        health=_read_health_check(body.get("Healthcheck")),
         stop_grace=body.get("StopGracePeriod"),
         stop_signal=body.get("StopSignal", ""),
-        mounts=tuple(map(_mount, body.get("Mounts", ()))),
-        secrets=tuple(_reference("Secret", item) for item in body.get("Secrets", ())),
-        configs=tuple(_reference("Config", item) for item in configs),
+        mounts=tuple(map(_read_mount, body.get("Mounts", ()))),
+        secrets=tuple(_read_file_reference("Secret", item) for item in body.get("Secrets", ())),
+        configs=tuple(_read_file_reference("Config", item) for item in configs),
         options=options,
     )
 
 
-def _isolation(container: Json) -> str:
-    word = _word(container, "Isolation", ("default", "process", "hyperv"))
+def _read_isolation(container: Json) -> str:
+    word = _read_choice(container, "Isolation", ("default", "process", "hyperv"))
     return "" if word == "default" else word
 
 
-def _credential_spec(container: Json) -> CredentialSpec | None:
+def _read_credential_spec(container: Json) -> CredentialSpec | None:
     credentials = container.get("Privileges", {}).get("CredentialSpec")
     if credentials is None:
         return None
-    source, configs = _credential_source(credentials), container.get("Configs", ())
+    source, configs = _find_credential_source(credentials), container.get("Configs", ())
     names = {item["ConfigID"]: item["ConfigName"] for item in configs if "Runtime" in item}
-    place = credentials[source]
-    if source == "Config" and place not in names:
+    location = credentials[source]
+    if source == "Config" and location not in names:
         reason = "but that config isn't in config references with RuntimeTarget"
-        text = f"CredentialSpec references config '{place}', {reason}"
-        raise api_error(rpc_error("invalid argument", text))
-    return CredentialSpec(source.lower(), place, names.get(place, ""))
+        text = f"CredentialSpec references config '{location}', {reason}"
+        raise to_api_error(format_rpc_error("invalid argument", text))
+    return CredentialSpec(source.lower(), location, names.get(location, ""))
 
 
-def _credential_source(credentials: Json) -> str:
-    """Return the key of the one source that a credential spec must have."""
+def _find_credential_source(credentials: Json) -> str:
+    """Return the key of a credential spec's only source, or raise `ApiError`."""
     match [f'"{source.lower()}"' for source in omit_empty(**credentials)]:
         case [_]:
             return next(iter(omit_empty(**credentials)))
@@ -227,19 +238,21 @@ def _credential_source(credentials: Json) -> str:
     raise ApiError(400, f"invalid CredentialSpec: {reason}")
 
 
-def _health_check(body: Json | None) -> HealthCheck | None:
+def _read_health_check(body: Json | None) -> HealthCheck | None:
     if body is None:
         return None
     keys = ("Interval", "Timeout", "Retries", "StartPeriod", "StartInterval")
     return HealthCheck(tuple(body.get("Test", ())), *(body.get(key, 0) for key in keys))
 
 
-def _mount(body: Json) -> specs.Mount:
-    kind = _word(body, "Type", _MOUNT_KINDS, 'invalid MountType: "{}"')
+def _read_mount(body: Json) -> specs.Mount:
+    kind = _read_choice(body, "Type", _MOUNT_KINDS, 'invalid MountType: "{}"')
     if body.get("BindOptions") == {}:
         del body["BindOptions"]
     if "BindOptions" in body:
-        _word(body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"')
+        _read_choice(
+            body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"'
+        )
     bind, volume, tmpfs = (body.get(f"{key}Options", {}) for key in ("Bind", "Volume", "Tmpfs"))
     driver = volume.get("DriverConfig", {})
     settings = {
@@ -250,7 +263,7 @@ def _mount(body: Json) -> specs.Mount:
         "tmpfs.mode": tmpfs.get("Mode"),
     }
     options = {key: str(value).lower() for key, value in settings.items() if value}
-    options |= omit_empty(driver=driver.get("Name"))  # as in stacks, taken to be installed
+    options |= omit_empty(driver=driver.get("Name"))  # assumed to be installed, as in stacks
     options |= omit_empty(**{"volume.subpath": volume.get("Subpath")})
     if "Options" in tmpfs:
         options["tmpfs.options"] = json.dumps(tmpfs["Options"])
@@ -260,14 +273,14 @@ def _mount(body: Json) -> specs.Mount:
     return specs.Mount(kind, source, target, "ReadOnly" in body, options=labels(options))
 
 
-def _reference(kind: str, body: Json) -> Reference:
+def _read_file_reference(kind: str, body: Json) -> Reference:
     file = body.get("File")
     target = (file["Name"], file["UID"], file["GID"], file["Mode"]) if file else ()
     return Reference(body[f"{kind}ID"], body[f"{kind}Name"], *target)
 
 
 def read_resources(body: Json) -> specs.Resources:
-    """Convert an amount of resources."""
+    """Convert the JSON of resource limits or reservations to `Resources`."""
     generic = tuple(
         specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
         if key == "NamedResourceSpec"
@@ -278,53 +291,55 @@ def read_resources(body: Json) -> specs.Resources:
     return specs.Resources(body.get("NanoCPUs", 0), body.get("MemoryBytes", 0), generic)
 
 
-def _restart_policy(body: Json | None) -> specs.RestartPolicy | None:
+def _read_restart_policy(body: Json | None) -> specs.RestartPolicy | None:
     if body is None:
         return None
     error = 'invalid RestartCondition: "{}"'
-    condition = enum_field(body, "Condition", specs.RestartCondition.ANY, error)
+    condition = read_enum_field(body, "Condition", specs.RestartCondition.ANY, error)
     return specs.RestartPolicy(
         condition, body.get("Delay"), body["MaxAttempts"], body.get("Window")
     )
 
 
-def _update_config(body: Json | None) -> specs.UpdateConfig | None:
+def _read_update_config(body: Json | None) -> specs.UpdateConfig | None:
     if body is None:
         return None
     error = "unrecognized update failure action {}"
     return specs.UpdateConfig(
         body["Parallelism"],
         body.get("Delay", 0),
-        enum_field(body, "FailureAction", specs.FailureAction.PAUSE, error),
+        read_enum_field(body, "FailureAction", specs.FailureAction.PAUSE, error),
         body.get("Monitor"),
         float(body["MaxFailureRatio"]),
-        enum_field(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
+        read_enum_field(
+            body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"
+        ),
     )
 
 
 def read_endpoint(body: Json | None) -> specs.EndpointSpec | None:
-    """Convert the ports of a service and its mode of resolution."""
+    """Convert the JSON of a service's published ports and endpoint mode to an `EndpointSpec`."""
     if body is None:
         return None
     ports = tuple(
         specs.Port(
             port.get("TargetPort", 0),
             port.get("PublishedPort", 0),
-            _word(port, "Protocol", ("tcp", "udp", "sctp")),
-            _word(port, "PublishMode", ("ingress", "host")),
+            _read_choice(port, "Protocol", ("tcp", "udp", "sctp")),
+            _read_choice(port, "PublishMode", ("ingress", "host")),
             port.get("Name", ""),
         )
         for port in body.get("Ports", ())
     )
-    mode = enum_field(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
+    mode = read_enum_field(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
     return specs.EndpointSpec(mode, ports)
 
 
-def _mode(body: Json) -> specs.ServiceMode:
+def _read_service_mode(body: Json) -> specs.ServiceMode:
     if len(body) > 1:
         raise ApiError(400, "must specify only one service mode")
     if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):
-        raise not_simulated(f"services with more than {MAX_REPLICAS:,} replicas")
+        raise build_not_simulated_error(f"services with more than {MAX_REPLICAS:,} replicas")
     match body:
         case {"Global": _}:
             return specs.Global()

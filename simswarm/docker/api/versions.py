@@ -1,8 +1,8 @@
-"""The versions of the Engine API: which an engine accepts, and the fields and errors of each.
+"""Engine API version negotiation, and the fields and error messages that differ between versions.
 
-Two versions decide on an answer: the one in the request's path, and the newest that the engine has.
-dockerd hides only some of its new fields from older clients. A version is written as its second
-number: 51 is API 1.51.
+A response depends on two versions: the version in the request path, and the newest version that the
+engine supports, because dockerd hides only some of its new fields from older clients. A version is
+represented by its minor number: 51 means API 1.51.
 
 Source: moby api/common.go and daemon/config/config.go at each tag, api/docs/CHANGELOG.md, and the
 version checks in api/server/router; compared with Engine 20.10.24 and 28.5.2.
@@ -19,7 +19,7 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.errors import FROM_DAEMON
 from simswarm.swarm.model.versions import OLDEST, Version, release, version
 
-_ACCEPTED: Mapping[Version, tuple[int, int]] = {
+_SUPPORTED_RANGES: Mapping[Version, tuple[int, int]] = {
     OLDEST: (24, 41),
     (23, 0): (24, 42),
     (24, 0): (24, 43),
@@ -36,156 +36,180 @@ _ACCEPTED: Mapping[Version, tuple[int, int]] = {
     (29, 3): (40, 54),
     (29, 6): (40, 55),
 }
-"""The oldest and newest API from each engine on. Before 25, dockerd also accepts 1.12 to 1.23."""
+"""The range of API versions that Docker Engine supports, by engine release.
+
+Each range (oldest, newest) is listed under the first release that has it.
+"""
 _ANY = range(1000)
 
 
 class Api(NamedTuple):
-    """The versions in which one request is answered."""
+    """A request's API version, and the range of API versions that the engine supports."""
 
     release: str
     """The engine's full version, such as `28.5.2`."""
     oldest: int
     newest: int
-    asked: int
+    requested: int
 
 
 @lru_cache(maxsize=64)
-def api_of(engine: str) -> Api:
-    """Return the versions for a request whose path names none."""
+def get_default_api(engine: str) -> Api:
+    """Return the API versions for a request without a version prefix in its path."""
     known = max(version(release(engine)) or OLDEST, OLDEST)
-    oldest, newest = _ACCEPTED[max(since for since in _ACCEPTED if since <= known)]
+    oldest, newest = _SUPPORTED_RANGES[max(since for since in _SUPPORTED_RANGES if since <= known)]
     return Api(release(engine), oldest, newest, newest)
 
 
-def negotiate(engine: str, asked: str) -> Api:
-    """Return the versions for a request whose path names `asked`, such as `1.44`, or nothing.
+def negotiate_api_version(engine: str, requested: str) -> Api:
+    """Return the API versions to use for a request.
+
+    `requested` is the requested version, such as `1.44`, or an empty string for the newest version.
 
     Raises:
-        ApiError: the engine doesn't accept that version.
+        ApiError: The engine does not support the requested version.
     """
-    api = api_of(engine)
-    numbers = tuple(map(int, asked.split("."))) if asked else (1, api.newest)
+    api = get_default_api(engine)
+    numbers = tuple(map(int, requested.split("."))) if requested else (1, api.newest)
     if numbers > (1, api.newest):
         limit = f"Maximum supported API version is 1.{api.newest}"
-        raise ApiError(400, f"client version {asked} is too new. {limit}")
+        raise ApiError(400, f"client version {requested} is too new. {limit}")
     if numbers < (1, api.oldest):
         limit = f"Minimum supported API version is 1.{api.oldest}"
         hint = "please upgrade your client to a newer version"
-        text = f"client version {asked} is too old. {limit}, {hint}"
+        text = f"client version {requested} is too old. {limit}, {hint}"
         raise ApiError(400, text, is_plain=numbers < (1, 24))
-    return api._replace(asked=numbers[1])
+    return api._replace(requested=numbers[1])
 
 
 # ── fields ───────────────────────────────────────────────────────────────────────────────────
 
 
-class Fields(NamedTuple):
-    """Fields that exist only for some engines (by their newest API) and requested versions."""
+class VersionedFields(NamedTuple):
+    """JSON fields that exist only for some engines and some requested API versions."""
 
     parent: str
-    """A path with dots, which passes through lists. `*` stands for every key."""
+    """The dotted path of the enclosing object. Lists are traversed, and `*` matches every key."""
     names: str
     engines: range = _ANY
-    asked: range = _ANY
+    """The engines that have the fields, identified by their newest API version."""
+    requested: range = _ANY
 
 
-def _since(first: int) -> range:
+def _versions_since(first: int) -> range:
     return range(first, _ANY.stop)
 
 
-def _before(end: int) -> range:
+def _versions_before(end: int) -> range:
     return range(end)
 
 
 _TASK, _CONTAINER = "TaskTemplate", "TaskTemplate.ContainerSpec"
 SERVICE_SPEC = (
-    Fields(_CONTAINER, "Sysctls", asked=_since(40)),
-    Fields(f"{_TASK}.Placement", "MaxReplicas", asked=_since(40)),
-    Fields(_CONTAINER, "CapabilityAdd CapabilityDrop Ulimits", asked=_since(41)),
-    Fields(f"{_TASK}.Resources.Limits", "Pids", asked=_since(41)),
-    Fields("Mode", "ReplicatedJob GlobalJob", asked=_since(41)),
-    Fields(f"{_CONTAINER}.Healthcheck", "StartInterval", asked=_since(44)),
-    Fields(f"{_CONTAINER}.Privileges", "Seccomp AppArmor NoNewPrivileges", asked=_since(44)),
-    Fields(f"{_CONTAINER}.Mounts.TmpfsOptions", "Options", asked=_since(46)),
-    Fields(_CONTAINER, "OomScoreAdj", asked=_since(46)),
-    Fields(f"{_TASK}.Resources", "SwapBytes MemorySwappiness", asked=_since(52)),
+    VersionedFields(_CONTAINER, "Sysctls", requested=_versions_since(40)),
+    VersionedFields(f"{_TASK}.Placement", "MaxReplicas", requested=_versions_since(40)),
+    VersionedFields(
+        _CONTAINER, "CapabilityAdd CapabilityDrop Ulimits", requested=_versions_since(41)
+    ),
+    VersionedFields(f"{_TASK}.Resources.Limits", "Pids", requested=_versions_since(41)),
+    VersionedFields("Mode", "ReplicatedJob GlobalJob", requested=_versions_since(41)),
+    VersionedFields(f"{_CONTAINER}.Healthcheck", "StartInterval", requested=_versions_since(44)),
+    VersionedFields(
+        f"{_CONTAINER}.Privileges",
+        "Seccomp AppArmor NoNewPrivileges",
+        requested=_versions_since(44),
+    ),
+    VersionedFields(f"{_CONTAINER}.Mounts.TmpfsOptions", "Options", requested=_versions_since(46)),
+    VersionedFields(_CONTAINER, "OomScoreAdj", requested=_versions_since(46)),
+    VersionedFields(
+        f"{_TASK}.Resources", "SwapBytes MemorySwappiness", requested=_versions_since(52)
+    ),
 )
-"""The fields of a request that dockerd drops for older clients."""
+"""The service spec fields that dockerd ignores if the request uses an older API version."""
 
 _COMMITS = ("ContainerdCommit", "RuncCommit", "InitCommit")
 _NONDISTRIBUTABLE = "AllowNondistributableArtifactsCIDRs AllowNondistributableArtifactsHostnames"
 _INFO = (
-    Fields("", "KernelMemory", asked=_before(42)),
-    Fields("", "KernelMemoryTCP", asked=_before(52)),
-    Fields("", "CDISpecDirs", engines=_since(44)),
-    Fields("", "Containerd", asked=_since(46)),
-    Fields("", "FirewallBackend", asked=_since(49)),
-    Fields("", "BridgeNfIptables BridgeNfIp6tables", asked=_before(50)),
-    Fields("Runtimes.*", "status", asked=_since(44)),
-    Fields("RegistryConfig", _NONDISTRIBUTABLE, engines=_before(52), asked=_before(47)),
-    *(Fields(commit, "Expected", asked=_before(49)) for commit in _COMMITS),
+    VersionedFields("", "KernelMemory", requested=_versions_before(42)),
+    VersionedFields("", "KernelMemoryTCP", requested=_versions_before(52)),
+    VersionedFields("", "CDISpecDirs", engines=_versions_since(44)),
+    VersionedFields("", "Containerd", requested=_versions_since(46)),
+    VersionedFields("", "FirewallBackend", requested=_versions_since(49)),
+    VersionedFields("", "BridgeNfIptables BridgeNfIp6tables", requested=_versions_before(50)),
+    VersionedFields("Runtimes.*", "status", requested=_versions_since(44)),
+    VersionedFields(
+        "RegistryConfig",
+        _NONDISTRIBUTABLE,
+        engines=_versions_before(52),
+        requested=_versions_before(47),
+    ),
+    *(VersionedFields(commit, "Expected", requested=_versions_before(49)) for commit in _COMMITS),
 )
 _ENDPOINTS = (
-    Fields("NetworkSettings.Networks.*", "DNSNames", engines=_since(44)),
-    Fields("NetworkSettings.Networks.*", "GwPriority", engines=_since(48)),
+    VersionedFields("NetworkSettings.Networks.*", "DNSNames", engines=_versions_since(44)),
+    VersionedFields("NetworkSettings.Networks.*", "GwPriority", engines=_versions_since(48)),
 )
 _CONTAINER_DETAILS = (
     *_ENDPOINTS,
-    Fields("HostConfig", "KernelMemory KernelMemoryTCP", engines=_before(42)),
-    Fields("GraphDriver.Data", "ID", engines=_since(48)),
-    Fields("Config", "OnBuild", engines=_before(52)),
-    Fields(
+    VersionedFields("HostConfig", "KernelMemory KernelMemoryTCP", engines=_versions_before(42)),
+    VersionedFields("GraphDriver.Data", "ID", engines=_versions_since(48)),
+    VersionedFields("Config", "OnBuild", engines=_versions_before(52)),
+    VersionedFields(
         "NetworkSettings",
         "Bridge HairpinMode LinkLocalIPv6Address LinkLocalIPv6PrefixLen SecondaryIPAddresses "
         "SecondaryIPv6Addresses",
-        engines=_before(52),
+        engines=_versions_before(52),
     ),
-    Fields(
+    VersionedFields(
         "NetworkSettings",
         "EndpointID Gateway GlobalIPv6Address GlobalIPv6PrefixLen IPAddress IPPrefixLen "
         "IPv6Gateway MacAddress",
-        asked=_before(52),
+        requested=_versions_before(52),
     ),
 )
-_ANSWERS: Mapping[str, Sequence[Fields]] = {
+_RESPONSE_FIELDS: Mapping[str, Sequence[VersionedFields]] = {
     r"/info": _INFO,
-    r"/containers/json": (*_ENDPOINTS, Fields("", "Health", asked=_since(52))),
+    r"/containers/json": (
+        *_ENDPOINTS,
+        VersionedFields("", "Health", requested=_versions_since(52)),
+    ),
     r"/containers/.+/json": _CONTAINER_DETAILS,
-    r"/networks(/.*)?": (Fields("", "EnableIPv4", engines=_since(48)),),
-    r"/tasks(/[^/]+)?": (Fields("", "Volumes", engines=_since(42)),),
+    r"/networks(/.*)?": (VersionedFields("", "EnableIPv4", engines=_versions_since(48)),),
+    r"/tasks(/[^/]+)?": (VersionedFields("", "Volumes", engines=_versions_since(42)),),
     r"/system/df": (
-        Fields("", "BuilderSize", asked=_before(42)),
-        Fields("Images", "VirtualSize", asked=_before(44)),
+        VersionedFields("", "BuilderSize", requested=_versions_before(42)),
+        VersionedFields("Images", "VirtualSize", requested=_versions_before(44)),
     ),
 }
-"""By the path of a GET request. Its handler returns the fields of all versions."""
-EVENT = (Fields("", "status id from", asked=_before(52)),)
+"""Version-dependent response fields, by GET path. Handlers return the fields of all versions."""
+EVENT = (VersionedFields("", "status id from", requested=_versions_before(52)),)
 
 
-def in_version(value: Any, fields: Iterable[Fields], api: Api) -> Any:
-    """Return JSON without the fields that these versions don't have. `value` isn't changed."""
-    for parent, names, engines, asked in fields:
-        if api.newest not in engines or api.asked not in asked:
-            value = _without(value, parent.split(".") if parent else [], names.split())
+def drop_fields_not_in_version(value: Any, fields: Iterable[VersionedFields], api: Api) -> Any:
+    """Return JSON without the `fields` that don't exist in `api`. `value` is not modified."""
+    for parent, names, engines, requested in fields:
+        if api.newest not in engines or api.requested not in requested:
+            value = _remove_fields(value, parent.split(".") if parent else [], names.split())
     return value
 
 
-def answer_in_version(value: Any, path: str, api: Api) -> Any:
-    """Apply `in_version` to the answer of a GET request."""
-    found = (fields for pattern, fields in _ANSWERS.items() if re.fullmatch(pattern, path))
-    return in_version(value, next(found, ()), api)
+def adapt_response_to_version(value: Any, path: str, api: Api) -> Any:
+    """Return the response to `GET path` without the fields that don't exist in `api`."""
+    matches = (
+        fields for pattern, fields in _RESPONSE_FIELDS.items() if re.fullmatch(pattern, path)
+    )
+    return drop_fields_not_in_version(value, next(matches, ()), api)
 
 
-def _without(value: Any, path: Sequence[str], names: Sequence[str]) -> Any:
+def _remove_fields(value: Any, path: Sequence[str], names: Sequence[str]) -> Any:
     if isinstance(value, list):
-        return [_without(item, path, names) for item in value]
+        return [_remove_fields(item, path, names) for item in value]
     if not isinstance(value, dict):
         return value
     if not path:
         return {key: item for key, item in value.items() if key not in names}
     return {
-        key: _without(item, path[1:], names) if path[0] in (key, "*") else item
+        key: _remove_fields(item, path[1:], names) if path[0] in (key, "*") else item
         for key, item in value.items()
     }
 
@@ -194,7 +218,7 @@ def _without(value: Any, path: Sequence[str], names: Sequence[str]) -> Any:
 
 _STATES = "created, running, paused, restarting, removing, exited, dead"
 _START = f"(?:^|(?<={FROM_DAEMON}))"
-"""Matches where the engine's text begins, also inside an error of the client."""
+"""A regex for the start of a daemon error message, with or without the Docker CLI's prefix."""
 _REWORDED = (
     (42, rf"{_START}Invalid filter '", "invalid filter '"),
     (42, rf"{_START}Unrecognised filter value for health: (.*)", r"invalid filter 'health=\1'"),
@@ -212,16 +236,22 @@ _REWORDED = (
         r"\g<0>: invalid value for health (\1): must be one of none, starting, healthy, unhealthy",
     ),
 )
-"""The newest API of the first engine with a new text, the old text, and its replacement."""
+"""Regex substitutions for error messages that changed between Docker Engine releases.
+
+Each entry is (API version of the first affected release, pattern, replacement).
+"""
 
 
-def error_in_version(error: ApiError, api: Api) -> ApiError:
-    """Convert an error in the words of Engine 20.10 to those of another engine."""
+def adapt_error_to_version(error: ApiError, api: Api) -> ApiError:
+    """Rewrite an error from the wording of Engine 20.10 to that of the engine in `api`."""
     return ApiError(error.status, reword_engine_error(error.message, api))
 
 
 def reword_engine_error(message: str, api: Api) -> str:
-    """Convert a message of Engine 20.10, alone or quoted by the client, to another engine's."""
+    """Rewrite an error message of Docker Engine 20.10 as the engine version in `api` words it.
+
+    The message may be embedded in an error message of the Docker CLI.
+    """
     for since, old, new in _REWORDED:
         if api.newest >= since:
             message = re.sub(old, new, message)

@@ -1,12 +1,13 @@
 """Parses docker command lines, and runs them as a client of the control API.
 
-Reading order: `command` (the parts of a command), `commands/` (all commands with their flags, and
-`parse`), `script` (how a command talks to a manager), `operations` (changes of a swarm, typed or
-not), `new_services` and `spec_changes` (the specs that result), `deploy` (whole stacks), `objects`
-(`ls`, `inspect` and `rm` of any object), `formatters/` (the output).
+Reading order: `command` (the types that make up a command), `commands/` (all commands with their
+flags, and `parse`), `script` (the exchange of requests with a manager), `operations` (swarm
+operations, shared by command lines and other callers), `new_services` and `spec_changes` (building
+and updating specs), `deploy` (stack deployment), `objects` (`ls`, `inspect` and `rm` for any object
+type), `formatters/` (output).
 """
 
-from simswarm.docker.client.command import Command, CommandContext, Followable
+from simswarm.docker.client.command import Command, CommandContext, FollowableCommand
 from simswarm.docker.client.commands import CommandLine, parse
 from simswarm.docker.client.script import Conversation, Done
 from simswarm.docker.client.spec_changes import ListChange, NodeChange, ServiceChange
@@ -18,7 +19,7 @@ __all__ = [
     "CommandLine",
     "Conversation",
     "Done",
-    "Followable",
+    "FollowableCommand",
     "ListChange",
     "NodeChange",
     "ServiceChange",

@@ -8,7 +8,9 @@ Each group of docker's commands (`service`, `node`, `secret`, …) is a module o
 `Group`. To add a command, write its script there and add its `Syntax` to the `Group`. A command has
 a class of its own only if other packages read its fields.
 
-Source: docker/cli cli/command. Not here: the list of groups (`commands/__init__.py`).
+The groups are listed in `commands/__init__.py`.
+
+Source: docker/cli cli/command.
 """
 
 from __future__ import annotations
@@ -22,14 +24,14 @@ from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.script import Conversation, Script, conversation
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config
-from simswarm.docker.flags import FlagSet, Parsed, UsageError
+from simswarm.docker.flags import FlagSet, ParsedArguments, UsageError
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network
 
 
 class LocalImages(Protocol):
-    """The images of one node. Changes return the lines to print, or raise `SimswarmError`."""
+    """A node's image store. Methods return the lines to print, or raise `SimswarmError`."""
 
     def pull(self, name: str) -> list[str]:
         """Pull an image."""
@@ -49,11 +51,11 @@ class LocalImages(Protocol):
 
 
 class CommandContext(Protocol):
-    """The environment of docker's client: a clock, files, and the tokens that scripts look up."""
+    """The environment in which the Docker CLI runs: clock, files, variables and join tokens."""
 
     @property
     def now(self) -> Instant:
-        """The wall clock: lists show how long ago something happened."""
+        """The wall-clock time, used for relative times such as "2 minutes ago"."""
         ...
 
     @property
@@ -63,96 +65,104 @@ class CommandContext(Protocol):
 
     @property
     def has_swarm(self) -> bool:
-        """True if a simulated machine has created a swarm, and not all managers have left it."""
+        """True if a swarm has been created and still has at least one manager."""
         ...
 
     @property
     def local_networks(self) -> LocalNetworks:
-        """The local networks of the node that the client talks to. Commands change them."""
+        """The mutable mapping of local networks on the node that the CLI is connected to."""
         ...
 
     @property
     def local_images(self) -> LocalImages:
-        """The images of the node that the client talks to; raises `Refusal` if it is down."""
+        """The image store of the node that the CLI is connected to.
+
+        Raises:
+            Refusal: The node is down.
+        """
         ...
 
     @property
     def registry(self) -> DigestLookup | None:
-        """The registry that the client asks for digests; None: it pins nothing."""
+        """The registry used to resolve image digests, or None if images are not pinned."""
         ...
 
     def network_copies(self) -> Sequence[Network]:
-        """Return that node's copies of the swarm's networks, which outlive a `network rm`."""
-        ...
+        """Return the node's local copies of swarm-scoped networks.
 
-    def token(self, role: str) -> str:
-        """Return the swarm's join token for a `worker` or a `manager`; empty without a swarm."""
-        ...
-
-    def read(self, *paths: str) -> bytes:
-        """Read a file, or stdin (`-`). Only `--env-file` passes several paths.
-
-        Raises:
-            NotFound: with the message of the operating system.
+        A local copy can still exist after `docker network rm` has removed the network from the
+        swarm.
         """
         ...
 
-    def variable(self, name: str) -> str | None:
+    def get_join_token(self, role: str) -> str:
+        """Return the join token for `role` (`worker` or `manager`); empty if no swarm exists."""
+        ...
+
+    def read_argument_file(self, *paths: str) -> bytes:
+        """Read a file, or stdin (`-`). Only `--env-file` passes several paths.
+
+        Raises:
+            NotFound: The file cannot be read. The message is the operating system's.
+        """
+        ...
+
+    def get_env_variable(self, name: str) -> str | None:
         """Return a variable of the client's environment, or None if it is not set."""
         ...
 
-    def stack(self, paths: Sequence[str]) -> Config:
+    def load_stack(self, paths: Sequence[str]) -> Config:
         """Read a stack file, or several that are merged.
 
         Raises:
-            UsageError: one can't be read.
+            UsageError: A file cannot be read.
             StackRefusal: docker's client refuses the stack before it sends a request.
         """
         ...
 
 
 class Command(Protocol):
-    """A command line that was parsed."""
+    """A parsed docker command, ready to run."""
 
     def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         ...
 
 
-class Endless(NamedTuple):
-    """The reason why a command never ends by itself, and a hint."""
+class NonTerminationReason(NamedTuple):
+    """The error message and hint for a command that would never terminate on its own."""
 
     text: str
     hint: str
 
 
 @runtime_checkable
-class Followable(Protocol):
-    """A command that may go on until it is stopped: `service logs`, `events`."""
+class FollowableCommand(Protocol):
+    """A command that can stream output until it is stopped: `service logs` or `events`."""
 
     @property
-    def endless(self) -> Endless | None:
-        """None if it ends by itself."""
+    def non_termination_reason(self) -> NonTerminationReason | None:
+        """The reason why the command never terminates, or None if it terminates on its own."""
         ...
 
     def follow(self, now: Instant, lines: list[str]) -> Conversation:
-        """Start the command's script, which adds what it prints to `lines` as time passes.
+        """Start the command, and append its output to `lines` as it is produced.
 
         Args:
-            now: The wall clock.
-            lines: Gets every line as soon as it is printed.
+            now: The wall-clock time.
+            lines: The list to which each line is appended as soon as it is printed.
         """
         ...
 
 
-ScriptFunction: TypeAlias = Callable[[Parsed, CommandContext], Script[str] | Conversation]
+ScriptFunction: TypeAlias = Callable[[ParsedArguments, CommandContext], Script[str] | Conversation]
 
 
-class Scripted(NamedTuple):
-    """A command that is a script of its flags and arguments."""
+class ScriptedCommand(NamedTuple):
+    """A command implemented by a script function that takes the parsed flags and arguments."""
 
     script: ScriptFunction
-    parsed: Parsed
+    parsed: ParsedArguments
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
@@ -160,64 +170,70 @@ class Scripted(NamedTuple):
         return (yield from self.script(self.parsed, context))
 
 
-def scripted(script: ScriptFunction) -> Callable[[Parsed], Command]:
-    """Return a `Syntax.make` for a script that checks its flags only when it runs."""
-    return lambda parsed: Scripted(script, parsed)
+def make_script_factory(script: ScriptFunction) -> Callable[[ParsedArguments], Command]:
+    """Return a factory that builds a `ScriptedCommand` from a parsed command line.
+
+    The factory does not validate flag values; `script` does so when it runs.
+    """
+    return lambda parsed: ScriptedCommand(script, parsed)
 
 
 class Syntax(NamedTuple):
-    """A command's flags, and its number of arguments; `max_args` is None for no limit."""
+    """The syntax of a docker command: its flags, and its minimum and maximum argument counts.
 
-    make: Callable[[Parsed], Command]
-    """Raises `UsageError` or `Unsupported`."""
+    A `max_args` of None means that there is no upper limit.
+    """
+
+    make: Callable[[ParsedArguments], Command]
+    """The factory that builds the command. It may raise `UsageError` or `Unsupported`."""
     flags: FlagSet = FlagSet()
     min_args: int = 0
     max_args: int | None = 0
 
-    def parse(self, name: str, words: Sequence[str]) -> Parsed:
-        """Parse the words after the command's name, for `make`.
+    def parse(self, name: str, words: Sequence[str]) -> ParsedArguments:
+        """Parse the flags and arguments that follow the command's name.
 
         Raises:
-            UsageError: docker would refuse them.
-            Unsupported: docker knows one of the flags, but simswarm doesn't.
+            UsageError: The Docker CLI would refuse them.
+            Unsupported: A flag exists in Docker, but simswarm does not support it.
         """
         parsed = self.flags.parse(words)
-        self._check_count(name, len(parsed.args))
+        self._check_argument_count(name, len(parsed.args))
         for flag in parsed.given:
             if not parsed.flags[flag].supported:
                 raise Unsupported(f"--{flag} of docker {name} is not supported yet")
         return parsed
 
-    def _check_count(self, name: str, count: int) -> None:
+    def _check_argument_count(self, name: str, count: int) -> None:
         min_args, max_args = self.min_args, self.max_args
         if min_args <= count and (max_args is None or count <= max_args):
             return
         if max_args == 0:
             raise UsageError(f'"docker {name}" accepts no arguments.')
-        how = "exactly" if min_args == max_args else "at least"
+        qualifier = "exactly" if min_args == max_args else "at least"
         number = f"{min_args} argument{'' if min_args == 1 else 's'}"
         if max_args is not None and max_args != min_args:
             number = f"{min_args} and at most {max_args} arguments"
-        raise UsageError(f'"docker {name}" requires {how} {number}.')
+        raise UsageError(f'"docker {name}" requires {qualifier} {number}.')
 
 
 class Group(NamedTuple):
-    """The commands of docker that begin with the same word."""
+    """A group of docker subcommands with the same first word, such as `docker service`."""
 
     name: str
     commands: Mapping[str, Syntax]
     aliases: Mapping[str, str] = {}
-    """Other names of commands in `commands` and `not_yet`."""
-    not_yet: tuple[str, ...] = ()
-    """Commands of docker that simswarm doesn't have."""
+    """Maps each alias of a subcommand to the subcommand's canonical name."""
+    unimplemented_commands: tuple[str, ...] = ()
+    """The Docker subcommands that simswarm does not implement."""
 
     @property
     def known(self) -> tuple[str, ...]:
-        """All names, for hints."""
-        return (*self.commands, *self.not_yet, *self.aliases)
+        """All subcommand names and aliases, for "Did you mean" hints."""
+        return (*self.commands, *self.unimplemented_commands, *self.aliases)
 
 
-def suggestion(name: str, known: Sequence[str]) -> str:
+def suggest_similar_name(name: str, known: Sequence[str]) -> str:
     """Return a "Did you mean" hint with the closest known name; empty if no name is similar."""
-    found = difflib.get_close_matches(name, known, n=1)
-    return f" Did you mean '{found[0]}'?" if found else ""
+    matches = difflib.get_close_matches(name, known, n=1)
+    return f" Did you mean '{matches[0]}'?" if matches else ""

@@ -1,13 +1,13 @@
-"""Deploy a stack: create or update everything that its file declares.
+"""Deploys a stack: creates or updates every object that its stack file declares.
 
     prune ─> networks ─> secrets ─> configs ─> convert all services ─> create or update them
 
-Docker stops at the first thing that is wrong, and leaves behind what it has created until then.
+Like Docker, a deployment stops at the first error, and does not remove the objects created so far.
+Where Docker's order is random, the order of the file is used. The conversion to specs is
+implemented in `stacks.py` and `stack_services.py`.
 
 Source: docker/cli cli/command/stack/swarm/deploy_composefile.go, deploy.go; moby client
-service_create.go, daemon/cluster/networks.go (populateNetworkID). Where docker takes things in
-random order, they are taken in the order of the file.
-Not here: the conversion (`stacks.py`, `stack_services.py`).
+service_create.go, daemon/cluster/networks.go (populateNetworkID).
 """
 
 from __future__ import annotations
@@ -20,33 +20,44 @@ from simswarm.docker.client.local_networks import (
     LocalNetworks,
     create_local_network,
     refuse_local_networks,
-    refuse_second_instance,
+    refuse_single_instance_driver,
 )
 from simswarm.docker.client.new_networks import create_network
 from simswarm.docker.client.operations import (
-    Copies,
-    networks,
-    pick,
-    secrets_and_configs,
-    services,
+    NetworkCopiesGetter,
+    find_by_name_or_id,
+    list_networks,
+    list_secrets_or_configs,
+    list_services,
     update_spec,
     with_secret_or_config_ids,
 )
-from simswarm.docker.client.pinning import DigestLookup, pinned
-from simswarm.docker.client.script import Script, Warn, ask, conversation, prefixed, run_all
+from simswarm.docker.client.pinning import DigestLookup, pin_image
+from simswarm.docker.client.script import (
+    Script,
+    StderrWarning,
+    conversation,
+    run_all,
+    run_with_error_prefix,
+    send_request,
+)
 from simswarm.docker.compose import model as compose
 from simswarm.docker.compose.model import Config, ServiceConfig
-from simswarm.docker.compose.stack_services import UnknownWord, is_user_defined, service_spec
+from simswarm.docker.compose.stack_services import (
+    InvalidEnumValue,
+    build_service_spec,
+    is_user_defined,
+)
 from simswarm.docker.compose.stacks import (
     IMAGE_LABEL,
     NAMESPACE_LABEL,
     StackName,
-    declared_secrets_and_configs,
-    network_spec,
-    scoped,
-    secret_or_config_references,
-    secret_or_config_spec,
-    used_networks,
+    add_stack_prefix,
+    build_network_spec,
+    build_secret_or_config_references,
+    build_secret_or_config_spec,
+    find_used_networks,
+    get_declared_secrets_or_configs,
 )
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.swarm.base.values import label, replace
@@ -67,11 +78,11 @@ from simswarm.swarm.wire.control import (
 )
 
 ResolveImage = Literal["always", "changed", "never"]
-"""The images for which `stack deploy` asks the registry."""
+"""The values of `--resolve-image`, which selects the images whose digests are looked up."""
 
 
-class _Resolution(NamedTuple):
-    """The flag `--resolve-image`, and the registry to ask."""
+class _ImageResolution(NamedTuple):
+    """The `--resolve-image` mode, and the registry used to look up digests."""
 
     mode: ResolveImage
     registry: DigestLookup | None
@@ -95,86 +106,92 @@ def deploy(
     prune: bool = False,
     resolve_image: ResolveImage = "always",
     local: LocalNetworks | None = None,
-    copies: Copies = tuple,
+    copies: NetworkCopiesGetter = tuple,
     registry: DigestLookup | None = None,
 ) -> Script[str]:
     """Deploy a stack.
 
     Args:
-        config: The content of its file.
-        stack: Its name; None: deploy the services under their own names and without labels.
-        prune: Remove services of the stack that the file lacks.
-        resolve_image: Unless it is `always`, a service keeps its image, also one that was changed
-            by hand, if the file names the same one as at the last deploy.
-        local: The networks that only the node that is asked has.
-        copies: Its copies of the swarm's networks. One that outlives `stack rm` is not created
-            again, so the services can't be created.
-        registry: Gives the digests to pin; None: nothing is pinned.
+        config: The parsed stack file.
+        stack: The stack's name. If None, objects get neither a name prefix nor stack labels.
+        prune: Remove the stack's services that are no longer in the file.
+        resolve_image: Unless this is `always`, a service keeps its current image, even if that was
+            changed manually, when the file names the same image as in the last deployment.
+        local: The local networks of the node that the client is connected to.
+        copies: That node's copies of swarm networks. A network whose copy outlives `stack rm` is
+            not created again, so creating its services fails.
+        registry: The lookup for image digests. If None, images are not pinned.
     """
     local = {} if local is None else local
     for remark in config.remarks:
-        yield Warn(remark.text)
-    removal = [_prune(stack, config)] if prune and stack is not None else []
+        yield StderrWarning(remark.text)
+    removal = [_prune_services(stack, config)] if prune and stack is not None else []
     return (
         yield from run_all(
             *removal,
             _create_networks(config, stack, local, copies),
             *(_deploy_secrets_and_configs(config, kind, stack) for kind in KINDS),
-            _deploy_services(config, stack, _Resolution(resolve_image, registry), local),
+            _deploy_services(config, stack, _ImageResolution(resolve_image, registry), local),
         )
     )
 
 
-def _of_stack(items: Sequence[Service | Network], stack: StackName) -> dict[str, str]:
-    """Return the ids of a stack's objects by name; without a stack's name, of all objects."""
+def _get_stack_object_ids(items: Sequence[Service | Network], stack: StackName) -> dict[str, str]:
+    """Return the IDs of a stack's objects by name, or of all objects if `stack` is None."""
     return {
-        one.spec.name: one.id
-        for one in items
-        if stack is None or label(one.spec.labels, NAMESPACE_LABEL) == stack
+        item.spec.name: item.id
+        for item in items
+        if stack is None or label(item.spec.labels, NAMESPACE_LABEL) == stack
     }
 
 
-def _prune(stack: StackName, config: Config) -> Script[str]:
-    """Remove the services of a stack that its file no longer has; go on after one that fails."""
-    kept = [scoped(stack, one.name) for one in config.services]
-    said = []
-    for name, id in sorted(_of_stack((yield from services()), stack).items()):
-        if name in kept:
+def _prune_services(stack: StackName, config: Config) -> Script[str]:
+    """Remove the stack's services that are no longer in its file. Failures become warnings."""
+    declared = [add_stack_prefix(stack, service.name) for service in config.services]
+    lines = []
+    for name, id in sorted(_get_stack_object_ids((yield from list_services()), stack).items()):
+        if name in declared:
             continue
-        said.append(f"Removing service {name}")
+        lines.append(f"Removing service {name}")
         try:
-            yield from ask(RemoveService(id), Removed)
+            yield from send_request(RemoveService(id), Removed)
         except Refusal as refusal:
-            yield Warn(f"Failed to remove service {id}: {refusal.error}")
-    return "\n".join(said)
+            yield StderrWarning(f"Failed to remove service {id}: {refusal.error}")
+    return "\n".join(lines)
 
 
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
 def _create_networks(
-    config: Config, stack: StackName, local: LocalNetworks, copies: Copies
+    config: Config, stack: StackName, local: LocalNetworks, copies: NetworkCopiesGetter
 ) -> Script[str]:
-    """Create the networks that services use and that aren't there yet."""
-    used = used_networks(config, stack)
+    """Create the networks that the stack's services use, unless they already exist."""
+    used = find_used_networks(config, stack)
     if not used:
         return ""
-    known = yield from networks(copies)
-    for one in used.values():
-        if one.external and one.name in local:
-            raise Refusal(_EXTERNAL_LOCAL.format(one.name))
-        if one.external and is_user_defined(one.name):
+    known = yield from list_networks(copies)
+    for network_config in used.values():
+        if network_config.external and network_config.name in local:
+            raise Refusal(_EXTERNAL_LOCAL.format(network_config.name))
+        if network_config.external and is_user_defined(network_config.name):
             try:
-                pick("network", known, one.name)
+                find_by_name_or_id("network", known, network_config.name)
             except NameNotResolved as error:
                 if error.ambiguous:
                     raise
-                raise Refusal(_EXTERNAL_MISSING.format(one.name)) from None
-    there = _of_stack((*known, *local.values()), stack)
-    wanted = [network_spec(key, one, stack) for key, one in used.items() if not one.external]
-    missing = {one.name: one for one in wanted if one.name not in there}
+                raise Refusal(_EXTERNAL_MISSING.format(network_config.name)) from None
+    existing = _get_stack_object_ids((*known, *local.values()), stack)
+    specs = [
+        build_network_spec(key, network, stack)
+        for key, network in used.items()
+        if not network.external
+    ]
+    missing = {spec.name: spec for spec in specs if spec.name not in existing}
     scripts = (
-        _announced(f"Creating network {name}", "network", name, _create_network(spec, known, local))
+        _run_deploy_step(
+            f"Creating network {name}", "network", name, _create_network(spec, known, local)
+        )
         for name, spec in sorted(missing.items())
     )
     return (yield from run_all(*scripts))
@@ -183,21 +200,29 @@ def _create_networks(
 def _create_network(
     spec: NetworkSpec, known: Sequence[Network], local: LocalNetworks
 ) -> Script[str]:
-    """Create a network. A stack file can't name a scope, so the driver decides it."""
+    """Create a stack's network, which is node-local or swarm-scoped depending on its driver."""
     if spec.driver_name in LOCAL_DRIVERS:
-        refuse_second_instance(spec.driver_name)
+        refuse_single_instance_driver(spec.driver_name)
         return create_local_network(spec, local, known)
     return (yield from create_network(spec, (*known, *local.values())))
 
 
-def _announced(text: str, kind: str, name: str, script: Script[object]) -> Script[str]:
-    """Run a script after printing what it does."""
+def _run_deploy_step(
+    progress_message: str, kind: str, name: str, script: Script[object]
+) -> Script[str]:
+    """Run one create or update step of a stack deployment, and return `progress_message`.
+
+    If the step fails, its error is prefixed with "failed to create" or "failed to update" and the
+    object's kind and name.
+    """
     try:
         yield from script
     except Refusal as refusal:
-        verb = "update" if text.startswith("Updating") else "create"
-        raise Refusal(f"failed to {verb} {kind} {name}: {refusal.error}", text) from None
-    return text
+        verb = "update" if progress_message.startswith("Updating") else "create"
+        raise Refusal(
+            f"failed to {verb} {kind} {name}: {refusal.error}", progress_message
+        ) from None
+    return progress_message
 
 
 def _deploy_secrets_and_configs(
@@ -205,28 +230,32 @@ def _deploy_secrets_and_configs(
 ) -> Script[str]:
     """Create the secrets or configs of a stack. All files are read before the first creation."""
     try:
-        wanted = [
-            secret_or_config_spec(key, one, stack)
-            for key, one in declared_secrets_and_configs(config, kind).items()
-            if not one.external
+        specs = [
+            build_secret_or_config_spec(key, file_object_config, stack)
+            for key, file_object_config in get_declared_secrets_or_configs(config, kind).items()
+            if not file_object_config.external
         ]
     except compose.StackRefusal as refusal:
         raise Refusal(refusal.message) from None
-    return (yield from run_all(*(_deploy_secret_or_config(kind, spec) for spec in wanted)))
+    return (yield from run_all(*(_deploy_secret_or_config(kind, spec) for spec in specs)))
 
 
 def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec) -> Script[str]:
-    """Create a secret or config, or bring the labels of the one there up to date."""
+    """Create a secret or config, or update the labels of the existing object."""
     try:
-        found = pick(kind, (yield from secrets_and_configs(kind, spec.name)), spec.name)
+        existing = find_by_name_or_id(
+            kind, (yield from list_secrets_or_configs(kind, spec.name)), spec.name
+        )
     except NameNotResolved as error:
         if error.ambiguous:
             raise
-        create = ask(CreateSecretOrConfig(kind, spec), SecretOrConfigResult)
-        return (yield from _announced(f"Creating {kind} {spec.name}", kind, spec.name, create))
-    request = UpdateSecretOrConfig(kind, found.id, found.meta.version, spec)
-    yield from prefixed(
-        f"failed to update {kind} {spec.name}: ", ask(request, SecretOrConfigResult)
+        create = send_request(CreateSecretOrConfig(kind, spec), SecretOrConfigResult)
+        return (
+            yield from _run_deploy_step(f"Creating {kind} {spec.name}", kind, spec.name, create)
+        )
+    request = UpdateSecretOrConfig(kind, existing.id, existing.meta.version, spec)
+    yield from run_with_error_prefix(
+        f"failed to update {kind} {spec.name}: ", send_request(request, SecretOrConfigResult)
     )
     return ""
 
@@ -235,18 +264,20 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
 
 
 def _deploy_services(
-    config: Config, stack: StackName, resolve: _Resolution, local: LocalNetworks
+    config: Config, stack: StackName, resolve: _ImageResolution, local: LocalNetworks
 ) -> Script[str]:
     """Convert all services, then create or update them."""
-    converted: dict[str, ServiceSpec | UnknownWord] = {}
-    for one in config.services:
+    converted: dict[str, ServiceSpec | InvalidEnumValue] = {}
+    for service in config.services:
         try:
-            spec: ServiceSpec | UnknownWord = yield from _convert(config, one, stack)
-        except UnknownWord as unknown:
+            spec: ServiceSpec | InvalidEnumValue = yield from _build_service_spec(
+                config, service, stack
+            )
+        except InvalidEnumValue as unknown:
             spec = unknown
         except compose.StackRefusal as refusal:
-            raise Refusal(f"service {one.name}: {refusal.message}") from None
-        converted[scoped(stack, one.name)] = spec
+            raise Refusal(f"service {service.name}: {refusal.message}") from None
+        converted[add_stack_prefix(stack, service.name)] = spec
     return (
         yield from run_all(
             *(
@@ -257,66 +288,73 @@ def _deploy_services(
     )
 
 
-def _convert(config: Config, service: ServiceConfig, stack: StackName) -> Script[ServiceSpec]:
-    found = []
+def _build_service_spec(
+    config: Config, service: ServiceConfig, stack: StackName
+) -> Script[ServiceSpec]:
+    resolved = []
     for kind in KINDS:
-        wanted = secret_or_config_references(config, service, kind, stack)
-        found.append(
-            (
-                yield from prefixed(
-                    f"service {service.name}: ", with_secret_or_config_ids(kind, wanted)
-                )
-            )
-        )
-    return service_spec(config, service, stack, *found)
+        references = build_secret_or_config_references(config, service, kind, stack)
+        lookup = with_secret_or_config_ids(kind, references)
+        resolved.append((yield from run_with_error_prefix(f"service {service.name}: ", lookup)))
+    return build_service_spec(config, service, stack, *resolved)
 
 
 def _deploy_service(
     name: str,
-    spec: ServiceSpec | UnknownWord,
+    spec: ServiceSpec | InvalidEnumValue,
     stack: StackName,
-    resolve: _Resolution,
+    resolve: _ImageResolution,
     local: LocalNetworks,
 ) -> Script[str]:
-    """Create a service, or bring the one there up to date."""
+    """Create a service, or update it if it already exists in the stack."""
     is_attached = isinstance(spec, ServiceSpec) and spec.task.networks
-    known = (yield from networks()) if is_attached else ()
-    same = (yield from ask(ListServices(names=(name,)), ServiceList)).services
-    there = next((one for one in same if one.spec.name in _of_stack(same, stack)), None)
-    doing = f"Creating service {name}"
-    if there is not None:
-        doing = f"Updating service {name} (id: {there.id})"
-    send = _send(spec, there, resolve, known, local)
-    return (yield from _announced(doing, "service", name, send))
+    known = (yield from list_networks()) if is_attached else ()
+    namesakes = (yield from send_request(ListServices(names=(name,)), ServiceList)).services
+    existing = next(
+        (
+            service
+            for service in namesakes
+            if service.spec.name in _get_stack_object_ids(namesakes, stack)
+        ),
+        None,
+    )
+    announcement = f"Creating service {name}"
+    if existing is not None:
+        announcement = f"Updating service {name} (id: {existing.id})"
+    send = _create_or_update_service(spec, existing, resolve, known, local)
+    return (yield from _run_deploy_step(announcement, "service", name, send))
 
 
-def _send(
-    spec: ServiceSpec | UnknownWord,
-    there: Service | None,
-    resolve: _Resolution,
-    known: Sequence[Network],
-    local: LocalNetworks,
+def _create_or_update_service(
+    spec: ServiceSpec | InvalidEnumValue,
+    existing: Service | None,
+    resolve: _ImageResolution,
+    swarm_networks: Sequence[Network],
+    local_networks: LocalNetworks,
 ) -> Script[None]:
-    """Create or update a service; `known`: the swarm's networks."""
-    if isinstance(spec, UnknownWord):
+    """Send the request that creates a service, or that updates the `existing` service."""
+    if isinstance(spec, InvalidEnumValue):
         raise Refusal(FROM_DAEMON + spec.message)
-    refuse_local_networks((network.target for network in spec.task.networks), local)
+    refuse_local_networks((network.target for network in spec.task.networks), local_networks)
     container = spec.task.container
     image, registry = container.image, None if resolve.mode == "never" else resolve.registry
-    is_same = there is not None and label(there.spec.labels, IMAGE_LABEL) == image
-    if there is not None and is_same and resolve.mode != "always":
-        image, registry = there.spec.task.container.image, None
+    is_same = existing is not None and label(existing.spec.labels, IMAGE_LABEL) == image
+    if existing is not None and is_same and resolve.mode != "always":
+        image, registry = existing.spec.task.container.image, None
     task = replace(spec.task, container=replace(container, image=image))
     try:
         attached = [
-            replace(one, target=pick("network", known, one.target).id) for one in task.networks
+            replace(
+                network, target=find_by_name_or_id("network", swarm_networks, network.target).id
+            )
+            for network in task.networks
         ]
     except NameNotResolved as error:
         raise Refusal(FROM_DAEMON + error.message) from None
     task = replace(task, networks=tuple(attached))
-    if there is None:
-        spec, _ = pinned(replace(spec, task=task), registry)  # docker drops this warning
-        yield from ask(CreateService(spec), ServiceResult)
+    if existing is None:
+        spec, _ = pin_image(replace(spec, task=task), registry)  # docker drops this warning
+        yield from send_request(CreateService(spec), ServiceResult)
         return
-    task = replace(task, force_update=there.spec.task.force_update)
-    yield from update_spec(there, replace(spec, task=task), registry=registry)
+    task = replace(task, force_update=existing.spec.task.force_update)
+    yield from update_spec(existing, replace(spec, task=task), registry=registry)

@@ -16,17 +16,19 @@ from simswarm.swarm.model.objects import STATE_NAMES
 
 Json: TypeAlias = Mapping[str, Any]
 Filters: TypeAlias = tuple[tuple[str, str], ...]
-Test: TypeAlias = Callable[[Json, str], bool]
+FilterPredicate: TypeAlias = Callable[[Json, str], bool]
 
 
 class BadFilter(Refusal):
-    """The engine refuses a filter."""
+    """The error for a filter with an unknown key or an invalid value."""
 
     def __init__(self, message: str) -> None:
         super().__init__(FROM_DAEMON + message)
 
 
-def _one_of(key: str, known: Sequence[str], read: Callable[[Json], str]) -> Test:
+def _make_choice_filter(
+    key: str, known: Sequence[str], read: Callable[[Json], str]
+) -> FilterPredicate:
     """Make a case-insensitive filter that raises `BadFilter` for a value that is not in `known`."""
 
     def test(item: Json, value: str) -> bool:
@@ -44,113 +46,131 @@ def has_label(labels: Mapping[str, str], value: str) -> bool:
 
 
 def _has_swarm_label(labels: Mapping[str, str], value: str) -> bool:
-    """Match a label as a manager does: `KEY=` accepts any value."""
+    """Return True if `labels` match a label filter, by the rules of swarm managers.
+
+    The filter `KEY=` matches any value of the label.
+    """
     key, _, wanted = value.partition("=")
     return has_label(labels, value if wanted else key)
 
 
-def _id(item: Json, value: str) -> bool:
+def _matches_id(item: Json, value: str) -> bool:
     return str(item["ID"]).startswith(value)
 
 
-def _name(item: Json, value: str) -> bool:
+def _matches_name(item: Json, value: str) -> bool:
     return str(item["Spec"]["Name"]).startswith(value)
 
 
-def _name_in_any_case(item: Json, value: str) -> bool:
+def _matches_name_ignoring_case(item: Json, value: str) -> bool:
     return str(item["Spec"]["Name"]).lower().startswith(value.lower())
 
 
-def _label(item: Json, value: str) -> bool:
+def _matches_label(item: Json, value: str) -> bool:
     return _has_swarm_label(item["Spec"]["Labels"], value)
 
 
-def _mode(item: Json, value: str) -> bool:
+def _matches_mode(item: Json, value: str) -> bool:
     words = {"Replicated": "replicated", "Global": "global"}
     jobs = {"ReplicatedJob": "replicated-job", "GlobalJob": "global-job"}
     return {**words, **jobs}[next(iter(item["Spec"]["Mode"]))] == value
 
 
-def _hostname(item: Json, value: str) -> bool:
+def _matches_hostname(item: Json, value: str) -> bool:
     return str(item["Description"].get("Hostname", "")).startswith(value)
 
 
-def _type(item: Json, value: str) -> bool:
+def _matches_type(item: Json, value: str) -> bool:
     if value not in ("custom", "builtin"):
         raise BadFilter(f"invalid filter: 'type'='{value}'")
     return value == "custom"
 
 
-def _dangling(item: Json, value: str) -> bool:
-    """Treat every swarm network as dangling, because the node doesn't know what uses it."""
+def _matches_dangling(item: Json, value: str) -> bool:
+    """Apply the `dangling` filter, for which every swarm network counts as unused."""
     if value not in ("1", "0", "true", "false"):
         known = 'must be "true" (or "1"), or "false" (or "0")'
         raise BadFilter(f"invalid value for filter 'dangling', {known}")
     return value in ("1", "true")
 
 
-def _network_name(item: Json, value: str) -> bool:
-    """Match a swarm network by its whole name. The ingress network is also a local network, so any
-    part of its name matches."""
+def _matches_network_name(item: Json, value: str) -> bool:
+    """Return True if `value` is the full name of a swarm network.
+
+    The ingress network is also a local network, so any substring of its name matches.
+    """
     return bool(value == item["Name"] or (item["Ingress"] and value in item["Name"]))
 
 
-def _service(item: Json, value: str) -> bool:
+def _matches_service(item: Json, value: str) -> bool:
     return value in (item["ServiceID"], str(item["Name"]).partition(".")[0])
 
 
-SERVICES: Mapping[str, Test] = {"id": _id, "name": _name, "label": _label, "mode": _mode}
-NODES: Mapping[str, Test] = {
-    "id": _id,
-    "name": _hostname,
+SERVICES: Mapping[str, FilterPredicate] = {
+    "id": _matches_id,
+    "name": _matches_name,
+    "label": _matches_label,
+    "mode": _matches_mode,
+}
+NODES: Mapping[str, FilterPredicate] = {
+    "id": _matches_id,
+    "name": _matches_hostname,
     "label": lambda item, value: _has_swarm_label(
         item["Description"].get("Engine", {}).get("Labels", {}), value
     ),
-    "node.label": _label,
-    "role": _one_of("role", ("worker", "manager"), lambda item: item["Spec"]["Role"]),
-    "membership": _one_of("membership", ("accepted", "pending"), lambda item: "accepted"),
+    "node.label": _matches_label,
+    "role": _make_choice_filter("role", ("worker", "manager"), lambda item: item["Spec"]["Role"]),
+    "membership": _make_choice_filter(
+        "membership", ("accepted", "pending"), lambda item: "accepted"
+    ),
 }
-SECRETS_AND_CONFIGS: Mapping[str, Test] = {"id": _id, "name": _name_in_any_case, "label": _label}
-TASKS: Mapping[str, Test] = {
-    "id": _id,
+SECRETS_AND_CONFIGS: Mapping[str, FilterPredicate] = {
+    "id": _matches_id,
+    "name": _matches_name_ignoring_case,
+    "label": _matches_label,
+}
+TASKS: Mapping[str, FilterPredicate] = {
+    "id": _matches_id,
     "name": lambda item, value: str(item["Name"]).startswith(value),
     "node": lambda item, value: item.get("NodeID") == value,
-    "service": _service,
+    "service": _matches_service,
     "label": lambda item, value: _has_swarm_label(item["ServiceLabels"], value),
-    "desired-state": _one_of(
+    "desired-state": _make_choice_filter(
         "desired-state", tuple(STATE_NAMES.values()), lambda item: item["DesiredState"]
     ),
 }
-NETWORKS: Mapping[str, Test] = {
+NETWORKS: Mapping[str, FilterPredicate] = {
     "id": lambda item, value: str(item["Id"]).startswith(value),
-    "name": _network_name,
+    "name": _matches_network_name,
     "label": lambda item, value: has_label(item["Labels"] or {}, value),
     "driver": lambda item, value: item["Driver"] == value,
     "scope": lambda item, value: item["Scope"] == value,
-    "type": _type,
-    "dangling": _dangling,
+    "type": _matches_type,
+    "dangling": _matches_dangling,
 }
 _ALL_OF = ("label", "label!", "node.label")
-"""Keys whose values must all match."""
+"""The filter keys for which every value must match, not just one."""
 
 
-def select(items: Sequence[Json], filters: Filters, known: Mapping[str, Test]) -> list[Json]:
+def apply_filters(
+    items: Sequence[Json], filters: Filters, predicates: Mapping[str, FilterPredicate]
+) -> list[Json]:
     """Return the items that pass all filters.
 
     Raises:
-        BadFilter: an unknown filter, or a wrong value.
+        BadFilter: A filter has an unknown key or an invalid value.
     """
     by_key: dict[str, list[str]] = {}
     for key, value in filters:
-        if key not in known:
+        if key not in predicates:
             raise BadFilter(f"Invalid filter '{key}'")
         by_key.setdefault(key, []).append(value)
-    found = []
+    selected = []
     for item in items:
         passes = [
-            (all if key in _ALL_OF else any)([known[key](item, value) for value in values])
+            (all if key in _ALL_OF else any)([predicates[key](item, value) for value in values])
             for key, values in by_key.items()
         ]
         if all(passes):
-            found.append(item)
-    return found
+            selected.append(item)
+    return selected

@@ -1,4 +1,4 @@
-"""Give the JSON of an object the Go types that docker's client decodes it into, for `--format`.
+"""Decodes API JSON into the Go types that the Docker CLI uses, for `--format` templates.
 
     {{.Spec.TaskTemplate.ContainerSpec.ReadOnly}}   false    the API omits it: the zero value
     {{.Spec.UpdateConfig.Monitor}}                  5s       a number in JSON
@@ -13,9 +13,9 @@ import base64
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from simswarm.docker.api.go_structs import MAP, STRUCTS, Field, fields_of
-from simswarm.docker.units import go_duration, go_time
-from simswarm.swarm.base.gotemplate import NilPointer, Struct, Typed, shown
+from simswarm.docker.api.go_structs import MAP, STRUCTS, Field, iter_struct_fields
+from simswarm.docker.units import format_go_duration, format_go_time
+from simswarm.swarm.base.gotemplate import NilPointer, Struct, Typed, format_go_value
 
 _NUMBERS = ("int", "int64", "uint32", "uint64", "float32", "time.Duration", "fs.FileMode")
 _ZEROS: Mapping[str, object] = {
@@ -24,12 +24,12 @@ _ZEROS: Mapping[str, object] = {
     "time.Time": "0001-01-01T00:00:00Z",
 }
 _ADDRESS = "0xc000000000"
-"""Go prints a pointer inside a struct or a list as its address."""
+"""The placeholder memory address for nested pointers, which Go prints as addresses."""
 _VERSION_IS_A_NUMBER = 23
-"""The first client that prints a `swarm.Version` without braces."""
+"""The first client version that prints a `swarm.Version` without braces."""
 
 
-def typed(type: str, data: Any, client: int) -> Typed:
+def decode_go_value(type: str, data: Any, client: int) -> Typed:
     """Decode JSON as a value of a Go type; None gives its zero value.
 
     Args:
@@ -38,47 +38,56 @@ def typed(type: str, data: Any, client: int) -> Typed:
         client: The major version of the client.
     """
     if type.startswith("*"):
-        return _pointer(type, data, client)
+        return _decode_pointer(type, data, client)
     if type == "[]uint8":
         content = base64.b64decode(data or "")
-        return Typed(type, content, shown(list(content)), data, bool(content))
+        return Typed(type, content, format_go_value(list(content)), data, bool(content))
     if type.startswith("[]"):
-        items = [typed(type[2:], one, client) for one in data or ()]
-        return Typed(type, items, f"[{' '.join(map(_nested, items))}]", data, bool(items))
+        items = [decode_go_value(type[2:], item, client) for item in data or ()]
+        return Typed(
+            type, items, f"[{' '.join(map(_format_nested_value, items))}]", data, bool(items)
+        )
     if type.startswith(MAP):
         inner = type.removeprefix(MAP)
-        entries = {key: typed(inner, one, client) for key, one in sorted((data or {}).items())}
-        text = " ".join(f"{key}:{_nested(one)}" for key, one in entries.items())
+        entries = {
+            key: decode_go_value(inner, entry, client)
+            for key, entry in sorted((data or {}).items())
+        }
+        text = " ".join(f"{key}:{_format_nested_value(entry)}" for key, entry in entries.items())
         return Typed(type, entries, f"map[{text}]", data and dict(sorted(data.items())), bool(data))
     if type in STRUCTS:
-        return _struct(type, data or {}, client)
+        return _decode_struct(type, data or {}, client)
     value = _ZEROS.get(type, "") if data is None else data
-    return Typed(type, value, _scalar_text(type, value), value, bool(value))
+    return Typed(type, value, _format_scalar(type, value), value, bool(value))
 
 
-def _pointer(type: str, data: Any, client: int) -> Typed:
+def _decode_pointer(type: str, data: Any, client: int) -> Typed:
     target = type[1:]
     if data is None:
-        fields = fields_of(target, client) if target in STRUCTS else ()
-        return Typed(type, NilPointer(_names(fields, client)), "<nil>", None, is_true=False)
-    found = typed(target, data, client)
-    return Typed(type, found.value, found.text, found.json, is_true=True)
+        fields = iter_struct_fields(target, client) if target in STRUCTS else ()
+        return Typed(
+            type, NilPointer(_list_field_names(fields, client)), "<nil>", None, is_true=False
+        )
+    pointee = decode_go_value(target, data, client)
+    return Typed(type, pointee.value, pointee.text, pointee.json, is_true=True)
 
 
-def _names(fields: Iterator[Field] | tuple[()], client: int) -> frozenset[str]:
-    """Return the names of fields, and of those in embedded structs."""
+def _list_field_names(fields: Iterator[Field] | tuple[()], client: int) -> frozenset[str]:
+    """Return the field names of a Go struct, including the fields of embedded structs."""
     names: set[str] = set()
     for field in fields:
-        names |= {field.name, *(() if field.key else _names(fields_of(field.type, client), client))}
+        names.add(field.name)
+        if not field.key:
+            names |= _list_field_names(iter_struct_fields(field.type, client), client)
     return frozenset(names)
 
 
-def _struct(type: str, data: Mapping[str, Any], client: int) -> Typed:
+def _decode_struct(type: str, data: Mapping[str, Any], client: int) -> Typed:
     fields: dict[str, Typed] = {}
     texts, json = [], dict[str, Any]()
-    for name, key, inner, *_ in fields_of(type, client):
-        field = fields[name] = typed(inner, data.get(key) if key else data, client)
-        texts.append(_nested(field))
+    for name, key, inner, *_ in iter_struct_fields(type, client):
+        field = fields[name] = decode_go_value(inner, data.get(key) if key else data, client)
+        texts.append(_format_nested_value(field))
         if not key:
             fields |= field.value
             json |= field.json
@@ -92,23 +101,23 @@ def _struct(type: str, data: Mapping[str, Any], client: int) -> Typed:
     return Typed(type, Struct(type, fields), text, json, is_true=True)
 
 
-def _nested(value: Typed) -> str:
+def _format_nested_value(value: Typed) -> str:
     """Return the text of a value inside a struct, a list or a map."""
     prints_itself = value.type in ("*time.Duration", "*time.Time", "*units.Ulimit")
     is_address = value.type.startswith("*") and value.is_true and not prints_itself
     return _ADDRESS if is_address else value.text
 
 
-def _scalar_text(type: str, value: Any) -> str:
+def _format_scalar(type: str, value: Any) -> str:
     match type:
         case "time.Duration":
-            return f"-{go_duration(-value)}" if value < 0 else go_duration(value)
+            return f"-{format_go_duration(-value)}" if value < 0 else format_go_duration(value)
         case "time.Time":
-            return go_time(value)
+            return format_go_time(value)
         case "fs.FileMode":
             return "-" + "".join(
                 letter if value & (0o400 >> at) else "-" for at, letter in enumerate("rwx" * 3)
             )
         case "float32":
             return repr(float(value)).removesuffix(".0")
-    return shown(value)
+    return format_go_value(value)

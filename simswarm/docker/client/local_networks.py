@@ -1,7 +1,8 @@
-"""Networks of a single node: those of the driver `bridge` and others without `--scope swarm`, and
-those that only hold settings (`--config-only`).
+"""Models node-local networks, which exist on a single node rather than in the swarm.
 
-The swarm doesn't know them, and services can't use them. They get no addresses here.
+These are networks of `bridge` and similar drivers without `--scope swarm`, and config-only networks
+(`--config-only`). They are not in the swarm's store, and services cannot use them. simswarm
+allocates no addresses for them.
 
 Source: moby daemon/network.go, daemon/cluster/networks.go; libnetwork network.go, as recorded.
 """
@@ -12,16 +13,16 @@ import hashlib
 from collections.abc import Iterable
 from typing import TypeAlias
 
-from simswarm.docker.api.object_json import Json, mapping, network_json
+from simswarm.docker.api.object_json import Json, labels_to_dict, network_to_json
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.model.networks import NODE_LOCAL_DRIVERS, AddressPlan, Driver, NetworkSpec
+from simswarm.swarm.model.networks import NODE_LOCAL_DRIVERS, Driver, IpamConfig, NetworkSpec
 from simswarm.swarm.model.objects import Meta, Network
 
 LocalNetworks: TypeAlias = dict[str, Network]
 """The networks of one node, by name."""
 NULL_DRIVER = "null"
-"""The driver of networks that only hold settings."""
+"""The driver of config-only networks."""
 LOCAL_DRIVERS = (*NODE_LOCAL_DRIVERS, NULL_DRIVER)
 NOT_FOR_SERVICES = (
     "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
@@ -32,29 +33,29 @@ NOT_FOR_SERVICES = (
 def create_local_network(
     spec: NetworkSpec, local: LocalNetworks, known: Iterable[Network], now: Instant = 0
 ) -> str:
-    """Add a network to those of a node, and return its id. `known`: the swarm's networks."""
+    """Add a network to a node's local networks and return its ID. `known` lists swarm networks."""
     refuse_taken_name(spec.name, (*local.values(), *known))
     id = hashlib.sha256(f"{spec.name} {now}".encode()).hexdigest()
-    plan = spec.addresses or AddressPlan(Driver("default"))
+    plan = spec.addresses or IpamConfig(Driver("default"))
     meta = Meta(created_at=now)
     local[spec.name] = Network(id, spec, meta=meta, state=spec.driver, addresses=plan)
     return id
 
 
 def refuse_taken_name(name: str, known: Iterable[Network]) -> None:
-    """Refuse a new network that has the name of a known one."""
+    """Raise `Refusal` if one of the `known` networks already has this name."""
     if any(network.spec.name == name for network in known):
         raise Refusal(f"{FROM_DAEMON}network with name {name} already exists")
 
 
-def refuse_second_instance(driver: str) -> None:
-    """Refuse the drivers of the networks `host` and `none`."""
+def refuse_single_instance_driver(driver: str) -> None:
+    """Raise `Refusal` for the drivers `host` and `null`, which allow only one network each."""
     if driver in ("host", NULL_DRIVER):
         raise Refusal(f'{FROM_DAEMON}only one instance of "{driver}" network is allowed')
 
 
 def refuse_local_networks(names: Iterable[str], local: LocalNetworks) -> None:
-    """Refuse a service whose networks include one of a single node."""
+    """Raise `Refusal` if one of a service's networks is node-local or `none`."""
     for name in names:
         if name in local:
             raise Refusal(FROM_DAEMON + NOT_FOR_SERVICES.format(name))
@@ -63,14 +64,14 @@ def refuse_local_networks(names: Iterable[str], local: LocalNetworks) -> None:
             raise Refusal(f"{FROM_DAEMON}{reason}: network none not found")
 
 
-def local_network_json(network: Network) -> Json:
-    """Convert a network of one node to JSON of the Engine API."""
-    shown, plan = network_json(network), network.addresses or AddressPlan()
-    return shown | {
+def local_network_to_json(network: Network) -> Json:
+    """Convert a node-local network to Engine API JSON."""
+    result, plan = network_to_json(network), network.addresses or IpamConfig()
+    return result | {
         "Scope": "local",
-        "IPAM": shown["IPAM"] | {"Options": mapping((plan.driver or Driver()).options)},
+        "IPAM": result["IPAM"] | {"Options": labels_to_dict((plan.driver or Driver()).options)},
         "ConfigOnly": network.spec.driver_name == NULL_DRIVER,
         "Containers": {},
-        "Options": shown["Options"] or {},
-        "Labels": shown["Labels"] or {},
+        "Options": result["Options"] or {},
+        "Labels": result["Labels"] or {},
     }

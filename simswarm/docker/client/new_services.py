@@ -19,11 +19,11 @@ from simswarm.docker.client.spec_changes import (
     OPTIONS,
     ListChange,
     ServiceChange,
-    with_settings,
+    with_single_valued_changes,
 )
 from simswarm.docker.errors import Refusal
 from simswarm.docker.spec_fields import edit_field
-from simswarm.docker.values import key_value
+from simswarm.docker.values import parse_key_value
 from simswarm.swarm.base.engine import ContainerOptions, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Labels, Value, labels, replace
 from simswarm.swarm.model.specs import (
@@ -42,15 +42,18 @@ _MAX_REPLICAS_PATH = "task.placement.max_replicas"
 
 
 class NewService(Value, frozen=True):
-    """The arguments of `docker service create`; `settings` has those shared with `update`."""
+    """The parsed arguments of `docker service create`.
+
+    `settings` holds the flags that the command shares with `docker service update`.
+    """
 
     image: str
     args: tuple[str, ...]
     name: str
     mode: str
     settings: ServiceChange
-    start_period_makes_a_check: bool = False
-    """Clients before 25 ignore `--health-start-period` without another setting of the check."""
+    start_period_enables_check: bool = False
+    """True if `--health-start-period` alone creates a health check, as it does since client 25."""
 
     @property
     def spec(self) -> ServiceSpec:
@@ -59,10 +62,8 @@ class NewService(Value, frozen=True):
         Raises:
             Refusal: docker's client refuses the flags.
         """
-        settings, mode = (
-            _without_unused_health_settings(self.settings, self.start_period_makes_a_check),
-            _mode(self.mode, self.settings),
-        )
+        settings = _without_unused_health_settings(self.settings, self.start_period_enables_check)
+        mode = _build_service_mode(self.mode, self.settings)
         if isinstance(mode, ReplicatedJob | GlobalJob) and any(
             path.startswith(("update.", "rollback.")) for path in settings.settings
         ):
@@ -70,96 +71,107 @@ class NewService(Value, frozen=True):
         container = ContainerSpec(self.image, args=self.args)
         spec = ServiceSpec(self.name, TaskSpec(container), mode, endpoint=EndpointSpec())
         if settings.no_health_check:
-            spec = edit_field(spec, HEALTH, _new, HealthCheck(("NONE",)))
-        spec = with_settings(spec, settings)
+            spec = edit_field(spec, HEALTH, _replace_old_value, HealthCheck(("NONE",)))
+        spec = with_single_valued_changes(spec, settings)
         for path, items in settings.lists.items():
-            spec = edit_field(spec, path, _LIST_BUILDERS.get(path, _as_given), items)
+            spec = edit_field(spec, path, _LIST_BUILDERS.get(path, _get_added_items), items)
         return spec
 
 
-def _new(old: object, new: HealthCheck) -> HealthCheck:
+def _replace_old_value(old: object, new: HealthCheck) -> HealthCheck:
     return new
 
 
 def _without_unused_health_settings(change: ServiceChange, with_period: bool) -> ServiceChange:
-    """Drop the health check's settings unless one of them makes docker create a health check."""
-    given = {path: one for path, one in change.settings.items() if path.startswith(HEALTH)}
-    rest = {path: one for path, one in change.settings.items() if path not in given}
+    """Remove the health check settings if none of them would make Docker create a health check."""
+    health = {path: value for path, value in change.settings.items() if path.startswith(HEALTH)}
+    rest = {path: value for path, value in change.settings.items() if path not in health}
     times = ("interval", "timeout", "start_interval", *(["start_period"] if with_period else []))
-    timed = any(f"{HEALTH}.{name}" in given for name in times)
-    if not (timed or given.get(f"{HEALTH}.test") or given.get(f"{HEALTH}.retries")):
+    has_timing = any(f"{HEALTH}.{name}" in health for name in times)
+    if not (has_timing or health.get(f"{HEALTH}.test") or health.get(f"{HEALTH}.retries")):
         return replace(change, settings=rest)
     if change.no_health_check:
         raise Refusal(HEALTH_CONFLICT)
     return change
 
 
-def _mode(word: str, change: ServiceChange) -> ServiceMode:
+def _build_service_mode(word: str, change: ServiceChange) -> ServiceMode:
     replicas, concurrent = change.replicas, change.max_concurrent
-    given = {
+    is_flag_set = {
         "replicas": replicas is not None,
         "replicas-max-per-node": bool(change.settings.get(_MAX_REPLICAS_PATH)),
         "max-concurrent": concurrent is not None,
     }
     match word:
         case "replicated":
-            _refuse(given, "max-concurrent")
+            _refuse_flags_invalid_for_mode(is_flag_set, "max-concurrent")
             return Replicated(1 if replicas is None else replicas)
         case "replicated-job":
             first = replicas if concurrent is None else concurrent
             at_once = 1 if first is None else first
             return ReplicatedJob(at_once, at_once if replicas is None else replicas)
         case "global":
-            _refuse(given, "replicas", "replicas-max-per-node", "max-concurrent")
+            _refuse_flags_invalid_for_mode(
+                is_flag_set, "replicas", "replicas-max-per-node", "max-concurrent"
+            )
             return Global()
         case "global-job":
-            _refuse(given, "replicas-max-per-node", "max-concurrent", "replicas")
+            _refuse_flags_invalid_for_mode(
+                is_flag_set, "replicas-max-per-node", "max-concurrent", "replicas"
+            )
             return GlobalJob()
     raise Refusal(f"Unknown mode: {word}, only replicated and global supported")
 
 
-def _refuse(given: Mapping[str, bool], *flags: str) -> None:
-    """Refuse the first of these flags that was given."""
+def _refuse_flags_invalid_for_mode(is_flag_set: Mapping[str, bool], *flags: str) -> None:
+    """Raise `Refusal` if any of `flags`, which are invalid for the service's mode, is set."""
     for flag in flags:
-        if given[flag]:
+        if is_flag_set[flag]:
             modes = "replicated-job" if flag == "max-concurrent" else "replicated or replicated-job"
             raise Refusal(f"{flag} can only be used with {modes} mode")
 
 
-def _as_given(old: object, items: ListChange) -> tuple[Any, ...]:
+def _get_added_items(old: object, items: ListChange) -> tuple[Any, ...]:
     return items.add
 
 
-def _pairs(old: object, items: ListChange) -> Labels:
+def _build_key_value_pairs(old: object, items: ListChange) -> Labels:
     return labels(dict(items.add))
 
 
-def _last_per_variable(old: object, items: ListChange) -> tuple[str, ...]:
+def _keep_last_value_per_variable(old: object, items: ListChange) -> tuple[str, ...]:
     """Keep only the last value of an environment variable that is set to different values."""
-    found: list[str] = []
-    for one in items.add:
-        name = key_value(one)[0]
-        found = [known for known in found if known == one or key_value(known)[0] != name]
-        found.append(one)
-    return tuple(found)
+    variables: list[str] = []
+    for variable in items.add:
+        name = parse_key_value(variable)[0]
+        variables = [
+            earlier
+            for earlier in variables
+            if earlier == variable or parse_key_value(earlier)[0] != name
+        ]
+        variables.append(variable)
+    return tuple(variables)
 
 
-def _ulimits(old: object, items: ListChange) -> tuple[Ulimit, ...]:
-    by_name = {one.name: one for one in items.add}
+def _build_ulimits(old: object, items: ListChange) -> tuple[Ulimit, ...]:
+    by_name = {ulimit.name: ulimit for ulimit in items.add}
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _capabilities(old: ContainerOptions, items: ListChange) -> ContainerOptions:
+def _build_capabilities(old: ContainerOptions, items: ListChange) -> ContainerOptions:
     added, dropped = initial_capabilities(items.add, items.rm)
     return replace(old, capabilities_add=added, capabilities_drop=dropped)
 
 
 _LIST_BUILDERS: Mapping[str, Callable[[Any, ListChange], Any]] = {
-    "labels": _pairs,
-    "task.container.labels": _pairs,
-    ENV: _last_per_variable,
-    OPTIONS: _capabilities,
-    f"{OPTIONS}.sysctls": _pairs,
-    f"{OPTIONS}.ulimits": _ulimits,
+    "labels": _build_key_value_pairs,
+    "task.container.labels": _build_key_value_pairs,
+    ENV: _keep_last_value_per_variable,
+    OPTIONS: _build_capabilities,
+    f"{OPTIONS}.sysctls": _build_key_value_pairs,
+    f"{OPTIONS}.ulimits": _build_ulimits,
 }
-"""Path in the spec → the function that builds the field, for lists that are not taken as given."""
+"""The functions that build list fields of a new service's spec, by field path.
+
+Lists without an entry are copied from the command line unchanged.
+"""

@@ -1,4 +1,4 @@
-"""The commands `ls`, `inspect` and `rm`, which work alike for all kinds of objects.
+"""Implements the parts of `ls`, `inspect` and `rm` that are common to all object types.
 
 Source: docker/cli cli/command/inspect/inspector.go, cli/command/formatter.
 """
@@ -10,12 +10,18 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from simswarm.docker.client import operations
-from simswarm.docker.client.command import Command, CommandContext, Scripted, ScriptFunction, Syntax
-from simswarm.docker.client.go_types import typed
+from simswarm.docker.client.command import (
+    Command,
+    CommandContext,
+    ScriptedCommand,
+    ScriptFunction,
+    Syntax,
+)
+from simswarm.docker.client.go_types import decode_go_value
 from simswarm.docker.client.script import Conversation, Script
 from simswarm.docker.compose.client import ClientChoice
-from simswarm.docker.errors import NameNotResolved, Refusal, template_error
-from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
+from simswarm.docker.errors import NameNotResolved, Refusal, format_template_error
+from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments, UsageError
 from simswarm.swarm.base.gotemplate import BadTemplate, parse_template, render, to_json
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.versions import OLDEST, version
@@ -23,97 +29,102 @@ from simswarm.swarm.model.versions import OLDEST, version
 Json = Mapping[str, Any]
 
 
-def list_syntax(
+def build_list_syntax(
     script: ScriptFunction,
     *flags: Flag,
     min_args: int = 0,
     max_args: int | None = 0,
-    usual: Sequence[Flag] = (FILTER, FORMAT, QUIET),
+    common_flags: Sequence[Flag] = (FILTER, FORMAT, QUIET),
 ) -> Syntax:
-    """Return the syntax of a command that prints a list; it has the `usual` flags and `flags`."""
+    """Return the syntax of a list command that accepts `common_flags` and `flags`."""
 
-    def make(parsed: Parsed) -> Command:
-        _check_template(parsed, template_error)
-        return Scripted(script, parsed)
+    def make(parsed: ParsedArguments) -> Command:
+        _check_template(parsed, format_template_error)
+        return ScriptedCommand(script, parsed)
 
-    return Syntax(make, FlagSet(*usual, *flags), min_args, max_args)
+    return Syntax(make, FlagSet(*common_flags, *flags), min_args, max_args)
 
 
-def inspect_syntax(kind: str, script: ScriptFunction, *flags: Flag) -> Syntax:
-    """Return the syntax of `inspect`; `script` must end with `format_inspect`."""
+def build_inspect_syntax(kind: str, script: ScriptFunction, *flags: Flag) -> Syntax:
+    """Return the syntax of the `inspect` command for an object type.
 
-    def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
+    `script` must produce its output with `format_inspect`.
+    """
+
+    def inspect(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
         try:
             return (yield from script(parsed, context))
-        except NotInspected:
+        except InspectFailed:
             raise
-        except Refusal as refusal:  # nothing could be looked up
+        except Refusal as refusal:  # the lookup request itself failed
             if parsed.is_set("pretty"):
                 raise
             output = "" if parsed.last("format") else "[]"
-            raise Refusal(_status(kind, refusal.error, 1), output) from None
+            raise Refusal(_with_exit_status(kind, refusal.error, 1), output) from None
 
-    def make(parsed: Parsed) -> Command:
-        _check_template(parsed, lambda error: _status(kind, template_error(error), 64))
-        return Scripted(inspect, parsed)
+    def make(parsed: ParsedArguments) -> Command:
+        _check_template(
+            parsed, lambda error: _with_exit_status(kind, format_template_error(error), 64)
+        )
+        return ScriptedCommand(inspect, parsed)
 
     return Syntax(make, FlagSet(Flag("format", shorthand="f"), *flags), 1, None)
 
 
-def _check_template(parsed: Parsed, describe: Callable[[BadTemplate], str]) -> None:
-    form = "" if parsed.is_set("pretty") else parsed.last("format") or ""
+def _check_template(parsed: ParsedArguments, describe: Callable[[BadTemplate], str]) -> None:
+    template = "" if parsed.is_set("pretty") else parsed.last("format") or ""
     try:
-        parse_template(form)
+        parse_template(template)
     except BadTemplate as error:
-        raise UsageError(describe(error), form) from None
+        raise UsageError(describe(error), template) from None
 
 
-class NotInspected(Refusal):
-    """Some of the objects don't exist, or the template asks for a missing field."""
+class InspectFailed(Refusal):
+    """An `inspect` failure: an object does not exist, or the template refers to a missing field."""
 
 
 def format_inspect(
     kind: str,
-    parsed: Parsed,
+    parsed: ParsedArguments,
     client: ClientChoice,
     find: Callable[[str], Json],
     describe: Callable[[Json], str] | None = None,
 ) -> str:
-    """Print objects as `inspect` does.
+    """Look up the objects named on the command line, and format them as `docker inspect` does.
 
     Args:
-        kind: The kind of the objects, in docker's word.
-        parsed: Names, and the format; without one the objects are shown as JSON.
-        client: Its version decides which fields there are.
-        find: Finds an object by its name.
-        describe: Describes one object in words, for `--pretty`.
+        kind: The object type, such as `service`.
+        parsed: The object names and the flags. Without `--format`, objects are printed as JSON.
+        client: The client version, which determines the fields available to templates.
+        find: A function that returns an object's JSON, given its name.
+        describe: A function that formats an object for `--pretty`.
 
     Raises:
-        NotInspected: not all could be printed.
+        InspectFailed: At least one object could not be found or formatted.
     """
-    found, failed = [], []
-    for one in parsed.args:
+    items, errors = [], []
+    for name in parsed.args:
         try:
-            found.append(find(one))
+            items.append(find(name))
         except NameNotResolved as error:
-            no = "no" if kind == "service" else "No"  # so it is recorded
-            failed.append(error.error if error.ambiguous else f"Error: {no} such {kind}: {one}")
+            no = "no" if kind == "service" else "No"  # Docker's capitalization differs
+            errors.append(error.error if error.ambiguous else f"Error: {no} such {kind}: {name}")
     if describe is not None and parsed.is_set("pretty"):
-        if failed:
-            raise NotInspected(failed[0])
-        return "\n".join(map(describe, found))
-    shown, form = [], parsed.last("format")
-    if form == "json" and client.is_at_least(23):
-        shown.append(to_json(found))
-    elif form:
-        for item in found:
+        if errors:
+            raise InspectFailed(errors[0])
+        return "\n".join(map(describe, items))
+    lines, template = [], parsed.last("format")
+    if template == "json" and client.is_at_least(23):
+        lines.append(to_json(items))
+    elif template:
+        for item in items:
             try:
-                shown.append(_rendered(form, kind, item, client))
+                lines.append(_render_object(template, kind, item, client))
             except BadTemplate as error:
-                failed.append(template_error(error))
-    output = "\n".join(shown) if form else json.dumps(found, indent=4, ensure_ascii=False)
-    if failed:
-        raise NotInspected(_status(kind, "\n".join(failed), 1), output)
+                errors.append(format_template_error(error))
+    output = "\n".join(lines) if template else json.dumps(items, indent=4, ensure_ascii=False)
+    if errors:
+        raise InspectFailed(_with_exit_status(kind, "\n".join(errors), 1), output)
     return output
 
 
@@ -125,27 +136,27 @@ _TYPES = {
     "network": "network.Inspect",
     "volume": "volume.Volume",
 }
-_WITH_JSON = ("secret", "config", "network")
-"""Kinds for which docker tries a template on the plain JSON if it fails on the Go type."""
+_JSON_FALLBACK_KINDS = ("secret", "config", "network")
+"""The object types for which a failed `--format` template is retried on the raw JSON."""
 
 
-def _rendered(form: str, kind: str, item: Json, client: ClientChoice) -> str:
+def _render_object(template: str, kind: str, item: Json, client: ClientChoice) -> str:
     major = (version(client.name) or OLDEST)[0]
     try:
-        return render(form, typed(_TYPES[kind], item, major))
+        return render(template, decode_go_value(_TYPES[kind], item, major))
     except BadTemplate:
-        if kind not in _WITH_JSON:
+        if kind not in _JSON_FALLBACK_KINDS:
             raise
-        return render(form, item)
+        return render(template, item)
 
 
-def _status(kind: str, text: str, code: int) -> str:
-    """Add the exit code to errors of `inspect`, except for networks, as docker does."""
+def _with_exit_status(kind: str, text: str, code: int) -> str:
+    """Format an `inspect` error as `Status: …, Code: …`. As in Docker, networks are exempt."""
     return f"Status: {text}, Code: {code}" if text and kind != "network" else text
 
 
 class RemoveCommand(Value, frozen=True):
-    """`rm` of any kind of objects."""
+    """The `rm` command of any object type."""
 
     kind: str
     names: tuple[str, ...]
@@ -153,13 +164,13 @@ class RemoveCommand(Value, frozen=True):
 
     def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
-        return operations.remove(self.kind, self.names, force=self.force)
+        return operations.remove_objects(self.kind, self.names, force=self.force)
 
 
-def remove_syntax(kind: str, *flags: Flag) -> Syntax:
+def build_remove_syntax(kind: str, *flags: Flag) -> Syntax:
     """Return the syntax of `rm`."""
 
-    def make(parsed: Parsed) -> Command:
+    def make(parsed: ParsedArguments) -> Command:
         return RemoveCommand(kind, parsed.args, parsed.is_set("force"))
 
     return Syntax(make, FlagSet(*flags), 1, None)

@@ -1,7 +1,8 @@
-"""Change a swarm as docker's client does: scale, update, deploy, drain, label, …
+"""Implements swarm operations as the Docker CLI performs them: scale, update, drain, label, etc.
 
-Each operation is a script: look the object up, change the spec that was found, send it back with
-the version that was read. Docker command lines, scenario events, notebooks and live runs use them.
+Each operation is a script that does a read-modify-write: it looks the object up, changes its spec,
+and sends the spec back with the version that it read. The operations are used by Docker command
+lines, scenario events, notebooks and live runs.
 
 Source: docker/cli cli/command/service/{scale,update,rollback,remove,parse,opts}.go, node/update.go,
 swarm/{join,leave}.go; moby daemon/cluster/helpers.go (getNode,
@@ -14,15 +15,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
-from simswarm.docker.client.pinning import DigestLookup, pinned
+from simswarm.docker.client.pinning import DigestLookup, pin_image
 from simswarm.docker.client.script import (
     Script,
-    Warn,
-    ask,
+    StderrWarning,
     conversation,
     expect_result,
-    prefixed,
     run_all,
+    run_with_error_prefix,
+    send_request,
 )
 from simswarm.docker.client.spec_changes import (
     MOUNTS,
@@ -30,8 +31,8 @@ from simswarm.docker.client.spec_changes import (
     ListChange,
     NodeChange,
     ServiceChange,
-    changed_node,
-    changed_service,
+    apply_node_change,
+    apply_service_change,
 )
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.swarm.base.engine import CredentialSpec
@@ -80,122 +81,132 @@ from simswarm.swarm.wire.control import (
 )
 
 NOT_A_MANAGER = "This node is not a swarm manager."
-"""The beginning of the engine's error on workers, and on machines without a swarm."""
-Copies: TypeAlias = Callable[[], Sequence[Network]]
-"""Returns the copies of the swarm's networks that the node has at this moment."""
+"""The prefix of the engine's error on workers and on machines that are not in a swarm."""
+NetworkCopiesGetter: TypeAlias = Callable[[], Sequence[Network]]
+"""A function that returns the node's current local copies of swarm networks."""
 T = TypeVar("T", bound=Service | Node | SecretOrConfig | Network | Volume)
 
 
-def name_of(item: Any) -> str:
-    """Return the name of an object; a node's is its host name."""
+def get_object_name(item: Any) -> str:
+    """Return an object's name, or the hostname if the object is a node."""
     return str(item.hostname if isinstance(item, Node) else item.spec.name)
 
 
-def pick(kind: str, items: Sequence[T], wanted: str) -> T:
-    """Find an object by its id, its name, or the beginning of its id.
+def find_by_name_or_id(kind: str, items: Sequence[T], name_or_id: str) -> T:
+    """Find an object by its ID, name or ID prefix, in that order of precedence.
 
     Raises:
-        NameNotResolved: none, or more than one.
+        NameNotResolved: No object matches, or several do.
     """
-    for found in (
-        [one for one in items if one.id == wanted],
-        [one for one in items if name_of(one) == wanted],
-        [one for one in items if isinstance(one, Node) and one.name == wanted],
-        [one for one in items if wanted and one.id.startswith(wanted)],
+    for matches in (
+        [item for item in items if item.id == name_or_id],
+        [item for item in items if get_object_name(item) == name_or_id],
+        [item for item in items if isinstance(item, Node) and item.name == name_or_id],
+        [item for item in items if name_or_id and item.id.startswith(name_or_id)],
     ):
-        if len(found) == 1:
-            return found[0]
-        if found:
-            basis = "name" if name_of(found[0]) == wanted else "ID prefix"
-            why = f" based on {basis}" if kind == "network" else ""
-            text = f"{kind} {wanted} is ambiguous ({len(found)} matches found{why})"
-            raise NameNotResolved(kind, wanted, text, ambiguous=True)
-    raise NameNotResolved(kind, wanted, f"{kind} {wanted} not found")
+        if len(matches) == 1:
+            return matches[0]
+        if matches:
+            basis = "name" if get_object_name(matches[0]) == name_or_id else "ID prefix"
+            suffix = f" based on {basis}" if kind == "network" else ""
+            text = f"{kind} {name_or_id} is ambiguous ({len(matches)} matches found{suffix})"
+            raise NameNotResolved(kind, name_or_id, text, ambiguous=True)
+    raise NameNotResolved(kind, name_or_id, f"{kind} {name_or_id} not found")
 
 
 # ── names to objects ─────────────────────────────────────────────────────────────────────────
 
 
-def services(*named: str) -> Script[Sequence[Service]]:
-    """List all services, or those that a name may mean."""
-    return (yield from ask(ListServices(named, named, named), ServiceList)).services
+def list_services(*named: str) -> Script[Sequence[Service]]:
+    """List all services, or only those that may match the given names or IDs."""
+    return (yield from send_request(ListServices(named, named, named), ServiceList)).services
 
 
-def tasks() -> Script[Sequence[Task]]:
+def list_tasks() -> Script[Sequence[Task]]:
     """List all tasks."""
-    return (yield from ask(ListTasks(), TaskList)).tasks
+    return (yield from send_request(ListTasks(), TaskList)).tasks
 
 
-def nodes(*named: str) -> Script[Sequence[Node]]:
-    """List all nodes, or those that a name may mean."""
-    return (yield from ask(ListNodes(named, named, named), NodeList)).nodes
+def list_nodes(*named: str) -> Script[Sequence[Node]]:
+    """List all nodes, or only those that may match the given names or IDs."""
+    return (yield from send_request(ListNodes(named, named, named), NodeList)).nodes
 
 
-def networks(copies: Copies = tuple) -> Script[Sequence[Network]]:
-    """List all networks of the swarm and the node's `copies`; only managers show the former."""
+def list_networks(copies: NetworkCopiesGetter = tuple) -> Script[Sequence[Network]]:
+    """List the swarm's networks, together with the node's local copies of swarm networks.
+
+    A worker cannot list the swarm's networks, so only its local copies are returned.
+    """
     result = yield ListNetworks()
     if isinstance(result, CallFailed) and result.message.startswith(NOT_A_MANAGER):
         return copies()
     stored = expect_result(result, NetworkList).networks
-    return tuple({one.id: one for one in (*stored, *copies())}.values())
+    return tuple({network.id: network for network in (*stored, *copies())}.values())
 
 
-def secrets_and_configs(kind: SecretOrConfigKind, *names: str) -> Script[Sequence[SecretOrConfig]]:
-    """List all secrets or configs, or those with these names."""
+def list_secrets_or_configs(
+    kind: SecretOrConfigKind, *names: str
+) -> Script[Sequence[SecretOrConfig]]:
+    """List the swarm's secrets or configs, optionally filtered by name."""
     return (
-        yield from ask(ListSecretsOrConfigs(kind, names), SecretOrConfigList)
+        yield from send_request(ListSecretsOrConfigs(kind, names), SecretOrConfigList)
     ).secrets_and_configs
 
 
-def volumes() -> Script[Sequence[Volume]]:
+def list_volumes() -> Script[Sequence[Volume]]:
     """List all cluster volumes."""
-    return (yield from ask(ListVolumes(), VolumeList)).volumes
+    return (yield from send_request(ListVolumes(), VolumeList)).volumes
 
 
 def _find_service(name: str) -> Script[Service]:
-    return pick("service", (yield from services(name)), name)
+    return find_by_name_or_id("service", (yield from list_services(name)), name)
 
 
 def _find_node(name: str) -> Script[Node]:
-    return pick("node", (yield from nodes(name)), name)
+    return find_by_name_or_id("node", (yield from list_nodes(name)), name)
 
 
-def _network_ids(names: Sequence[str], copies: Copies) -> Script[Mapping[str, str]]:
+def _resolve_network_ids(
+    names: Sequence[str], copies: NetworkCopiesGetter
+) -> Script[Mapping[str, str]]:
     if not names:
         return {}
-    known = yield from networks()
-    lingering = [one for one in copies() if all(one.spec.name != new.spec.name for new in known)]
-    found = {name: pick("network", (*known, *lingering), name) for name in names}
-    for network in found.values():
-        if network in lingering:  # the client finds the copy, and the swarm doesn't know its id
+    known = yield from list_networks()
+    lingering = [copy for copy in copies() if all(copy.spec.name != new.spec.name for new in known)]
+    by_name = {name: find_by_name_or_id("network", (*known, *lingering), name) for name in names}
+    for network in by_name.values():
+        if network in lingering:  # a stale local copy, whose ID is no longer in the store
             raise Refusal(f"{FROM_DAEMON}network {network.id} not found")
-    return {name: network.id for name, network in found.items()}
+    return {name: network.id for name, network in by_name.items()}
 
 
 def with_secret_or_config_ids(
-    kind: SecretOrConfigKind, wanted: Sequence[Reference]
+    kind: SecretOrConfigKind, references: Sequence[Reference]
 ) -> Script[tuple[Reference, ...]]:
-    """Look up the ids of secrets or configs."""
-    if not wanted:
+    """Return secret or config references with their IDs filled in. Refuse unknown names."""
+    if not references:
         return ()
-    names = tuple(dict.fromkeys(one.name for one in wanted))
-    ids = {one.spec.name: one.id for one in (yield from secrets_and_configs(kind, *names))}
+    names = tuple(dict.fromkeys(reference.name for reference in references))
+    ids = {item.spec.name: item.id for item in (yield from list_secrets_or_configs(kind, *names))}
     for name in names:
         if name not in ids:
             raise Refusal(f"{kind} not found: {name}")
-    return tuple(replace(one, id=ids[one.name]) for one in wanted)
+    return tuple(replace(reference, id=ids[reference.name]) for reference in references)
 
 
-def _with_secret_or_config_ids(spec: ServiceSpec, *, of_new: bool = False) -> Script[ServiceSpec]:
-    """Look up secrets and configs; `of_new`: only those that have no id yet."""
+def _with_secret_or_config_ids(spec: ServiceSpec, *, only_new: bool = False) -> Script[ServiceSpec]:
+    """Return a service spec with the IDs of its secrets and configs filled in.
+
+    If `only_new` is true, references that already have an ID are left unchanged.
+    """
     container = spec.task.container
-    found = []
+    resolved = []
     for kind in KINDS:
-        wanted = container.secrets if kind == "secret" else container.configs
-        known = [one for one in wanted if of_new and one.id]
-        unknown = [one for one in wanted if one not in known]
-        found.append((*known, *(yield from with_secret_or_config_ids(kind, unknown))))
-    container = replace(container, secrets=found[0], configs=found[1])
+        references = container.secrets if kind == "secret" else container.configs
+        known = [reference for reference in references if only_new and reference.id]
+        unknown = [reference for reference in references if reference not in known]
+        resolved.append((*known, *(yield from with_secret_or_config_ids(kind, unknown))))
+    container = replace(container, secrets=resolved[0], configs=resolved[1])
     credentials = container.options.credential_spec
     if credentials is not None and credentials.source == "config" and not credentials.config_name:
         name = credentials.location
@@ -207,15 +218,18 @@ def _with_secret_or_config_ids(spec: ServiceSpec, *, of_new: bool = False) -> Sc
     return replace(spec, task=replace(spec.task, container=container))
 
 
-def _with_network_ids(spec: ServiceSpec, copies: Copies) -> Script[ServiceSpec]:
-    """Replace names of networks by ids, in order of the ids, as docker sends them."""
+def _with_network_ids(spec: ServiceSpec, copies: NetworkCopiesGetter) -> Script[ServiceSpec]:
+    """Return a service spec with network names replaced by IDs, in sorted order."""
     attached = spec.task.networks
-    ids = yield from _network_ids([one.target for one in attached], copies)
-    found = sorted([replace(one, target=ids[one.target]) for one in attached], key=_target)
-    return replace(spec, task=replace(spec.task, networks=tuple(found)))
+    ids = yield from _resolve_network_ids([reference.target for reference in attached], copies)
+    resolved = sorted(
+        [replace(reference, target=ids[reference.target]) for reference in attached],
+        key=_get_network_target,
+    )
+    return replace(spec, task=replace(spec.task, networks=tuple(resolved)))
 
 
-def _target(reference: NetworkReference) -> str:
+def _get_network_target(reference: NetworkReference) -> str:
     return reference.target
 
 
@@ -229,32 +243,32 @@ def update_spec(
     rollback: bool = False,
     registry: DigestLookup | None = None,
 ) -> Script[None]:
-    """Replace a service's spec; with a registry, pin its image."""
-    spec, warning = pinned(spec, registry)
+    """Replace a service's spec. If `registry` is given, pin the image to its current digest."""
+    spec, warning = pin_image(spec, registry)
     request = UpdateService(service.id, service.meta.version, spec, rollback, check_networks=True)
-    yield from ask(request, ServiceResult)
+    yield from send_request(request, ServiceResult)
     if warning:
-        yield Warn(warning)
+        yield StderrWarning(warning)
 
 
 @conversation
-def create(
-    spec: ServiceSpec, copies: Copies = tuple, registry: DigestLookup | None = None
+def create_service(
+    spec: ServiceSpec, copies: NetworkCopiesGetter = tuple, registry: DigestLookup | None = None
 ) -> Script[str]:
-    """Create a service; with a registry, pin its image."""
+    """Create a service. If `registry` is given, pin the image to its current digest."""
     spec = yield from _with_network_ids(spec, copies)
-    spec, warning = pinned((yield from _with_secret_or_config_ids(spec)), registry)
-    created = yield from ask(CreateService(spec, name_it=True), ServiceResult)
+    spec, warning = pin_image((yield from _with_secret_or_config_ids(spec)), registry)
+    created = yield from send_request(CreateService(spec, generate_name=True), ServiceResult)
     if warning:
-        yield Warn(warning)
+        yield StderrWarning(warning)
     return created.service.id
 
 
 @conversation
-def scale(services: Sequence[tuple[str, int | str]]) -> Script[str]:
-    """Change numbers of replicas, service after service; go on after one that fails.
+def scale_services(services: Sequence[tuple[str, int | str]]) -> Script[str]:
+    """Set the replica counts of services one by one, continuing after a failure.
 
-    A text in place of a number is docker's refusal of it.
+    A string in place of a count is Docker's error message for an invalid count.
     """
 
     def script(name: str, replicas: int | str) -> Script[str]:
@@ -271,30 +285,37 @@ def scale(services: Sequence[tuple[str, int | str]]) -> Script[str]:
         yield from update_spec(service, replace(service.spec, mode=mode))
         return f"{name} scaled to {replicas}"
 
-    scripts = [prefixed(f"{name}: ", script(name, replicas)) for name, replicas in services]
+    scripts = [
+        run_with_error_prefix(f"{name}: ", script(name, replicas)) for name, replicas in services
+    ]
     return run_all(*scripts, keep_going=True)
 
 
 @conversation
-def update(
-    name: str, change: ServiceChange, copies: Copies = tuple, registry: DigestLookup | None = None
+def update_service(
+    name: str,
+    change: ServiceChange,
+    copies: NetworkCopiesGetter = tuple,
+    registry: DigestLookup | None = None,
 ) -> Script[str]:
-    """Change a service. With a registry, pin its image if the change names one."""
+    """Update a service. If the change sets the image and a registry is given, pin the image."""
     service = yield from _find_service(name)
     attached = change.lists.get(NETWORKS, ListChange())
-    ids = yield from _network_ids((*attached.rm, *(one.target for one in attached.add)), copies)
+    ids = yield from _resolve_network_ids(
+        (*attached.rm, *(network.target for network in attached.add)), copies
+    )
     # docker sorts the mounts in every update, which replaces the tasks if their order changes
     change = replace(change, lists={MOUNTS: ListChange(), **change.lists})
-    spec = changed_service(service.spec, change, ids)
-    spec = yield from _with_secret_or_config_ids(spec, of_new=True)
+    spec = apply_service_change(service.spec, change, ids)
+    spec = yield from _with_secret_or_config_ids(spec, only_new=True)
     names_image = "task.container.image" in change.settings
     yield from update_spec(service, spec, registry=registry if names_image else None)
     return name
 
 
 @conversation
-def rollback(services: Sequence[str]) -> Script[str]:
-    """Go back to services' previous specs."""
+def roll_back_services(services: Sequence[str]) -> Script[str]:
+    """Roll services back to their previous specs, stopping at the first failure."""
 
     def script(name: str) -> Script[str]:
         service = yield from _find_service(name)
@@ -309,12 +330,12 @@ def rollback(services: Sequence[str]) -> Script[str]:
 
 @conversation
 def change_nodes(names: Sequence[str], change: NodeChange) -> Script[str]:
-    """Change the specs of nodes; go on after one that fails."""
+    """Update the specs of nodes, continuing with the next node after a failure."""
 
     def script(name: str) -> Script[str]:
         node = yield from _find_node(name)
-        spec = changed_node(node.spec, change)
-        yield from ask(UpdateNode(node.id, node.meta.version, spec), NodeResult)
+        spec = apply_node_change(node.spec, change)
+        yield from send_request(UpdateNode(node.id, node.meta.version, spec), NodeResult)
         return name
 
     return run_all(*map(script, names), keep_going=True)
@@ -329,7 +350,7 @@ def change_role(nodes: Sequence[str], role: NodeRole) -> Script[str]:
         if node.spec.role is role:
             return f"Node {node.id} is already a {role.name.lower()}."
         spec = replace(node.spec, role=role)
-        yield from ask(UpdateNode(node.id, node.meta.version, spec), NodeResult)
+        yield from send_request(UpdateNode(node.id, node.meta.version, spec), NodeResult)
         if role is NodeRole.MANAGER:
             return f"Node {name} promoted to a manager in the swarm."
         return f"Manager {name} demoted in the swarm."
@@ -341,37 +362,36 @@ def change_role(nodes: Sequence[str], role: NodeRole) -> Script[str]:
 
 Removal: TypeAlias = tuple[Callable[..., Script[Sequence[Any]]], Callable[[str, bool], Request]]
 REMOVALS: Mapping[str, Removal] = {
-    "service": (services, lambda id, force: RemoveService(id)),
-    "node": (nodes, RemoveNode),
-    "network": (lambda *named: networks(), lambda id, force: RemoveNetwork(id)),
+    "service": (list_services, lambda id, force: RemoveService(id)),
+    "node": (list_nodes, RemoveNode),
+    "network": (lambda *named: list_networks(), lambda id, force: RemoveNetwork(id)),
     "secret": (
-        lambda *named: secrets_and_configs("secret"),
+        lambda *named: list_secrets_or_configs("secret"),
         lambda id, force: RemoveSecretOrConfig("secret", id),
     ),
     "config": (
-        lambda *named: secrets_and_configs("config"),
+        lambda *named: list_secrets_or_configs("config"),
         lambda id, force: RemoveSecretOrConfig("config", id),
     ),
-    "volume": (lambda *named: volumes(), RemoveVolume),
+    "volume": (lambda *named: list_volumes(), RemoveVolume),
 }
-"""By kind: the function that lists all objects, or those that a name may mean, and the request that
-removes one."""
+"""For each object type: a script that lists candidate objects, and a factory for the request."""
 
 
 @conversation
-def remove(kind: str, names: Sequence[str], *, force: bool = False) -> Script[str]:
-    """Remove objects of one kind; go on after one that fails."""
+def remove_objects(kind: str, names: Sequence[str], *, force: bool = False) -> Script[str]:
+    """Remove objects of one type, continuing with the next object after a failure."""
     find, request = REMOVALS[kind]
 
     def script(name: str) -> Script[str]:
         known = yield from find(name)
         try:
-            found = pick(kind, known, name)
+            item = find_by_name_or_id(kind, known, name)
         except NameNotResolved as error:
             if kind == "volume" and force and not error.ambiguous:
                 return name
             raise
-        yield from ask(request(found.id, force), Removed)
+        yield from send_request(request(item.id, force), Removed)
         return name
 
     return run_all(*map(script, names), keep_going=True)
@@ -380,7 +400,7 @@ def remove(kind: str, names: Sequence[str], *, force: bool = False) -> Script[st
 # ── machines ─────────────────────────────────────────────────────────────────────────────────
 
 _MANAGER_LEAVES = "You are attempting to leave the swarm on a node that is participating"
-_LAST = (
+_LAST_MANAGER_WARNING = (
     "Removing the last manager erases all current state of the swarm. "
     "Use `--force` to ignore this message. "
 )
@@ -391,41 +411,43 @@ _ADVICE = (
 
 
 @conversation
-def join(
+def join_swarm(
     managers: Sequence[str], token: str, availability: Availability = Availability.ACTIVE
 ) -> Script[str]:
-    """Make the machine that is asked join the swarm of these managers."""
-    joined = yield from ask(JoinSwarm(tuple(managers), token, availability), Info)
+    """Make the connected node join a swarm through the given manager addresses."""
+    joined = yield from send_request(JoinSwarm(tuple(managers), token, availability), Info)
     return f"This node joined a swarm as a {'manager' if joined.controls else 'worker'}."
 
 
 @conversation
-def leave(*, force: bool) -> Script[str]:
-    """Make the machine that is asked leave its swarm.
+def leave_swarm(*, force: bool) -> Script[str]:
+    """Make the connected node leave its swarm.
 
-    A manager refuses; the message then says what would become of the swarm without it.
+    A manager refuses unless `force` is set; the error then describes the effect on the quorum.
     """
     result = yield LeaveSwarm(force)
     if not isinstance(result, CallFailed) or not result.message.startswith(_MANAGER_LEAVES):
         expect_result(result, Left)
         return "Node left the swarm."
     managers = yield ListNodes()
-    # without an answer nobody can say how many managers there are
-    outlook = (
-        "" if isinstance(managers, CallFailed) else _outlook(expect_result(managers, NodeList))
+    # if the nodes can't be listed, the number of managers is unknown
+    warning = (
+        ""
+        if isinstance(managers, CallFailed)
+        else _format_quorum_warning(expect_result(managers, NodeList))
     )
-    advice = "" if outlook == _LAST else _ADVICE
-    raise Refusal(f"{FROM_DAEMON}{result.message}{outlook}{advice}")
+    advice = "" if warning == _LAST_MANAGER_WARNING else _ADVICE
+    raise Refusal(f"{FROM_DAEMON}{result.message}{warning}{advice}")
 
 
-def _outlook(nodes: NodeList) -> str:
-    """Say what would become of the swarm without one of its managers."""
+def _format_quorum_warning(nodes: NodeList) -> str:
+    """Return Docker's warning about losing a manager, or "" if the quorum is not at risk."""
     reachable = sum(manager.reachable for manager in nodes.managers)
     unreachable = len(nodes.managers) - reachable
     if reachable - 2 > unreachable:
         return ""
     if (reachable, unreachable) == (1, 0):
-        return _LAST
+        return _LAST_MANAGER_WARNING
     return (
         f"Removing this node leaves {reachable - 1} managers out of {reachable + unreachable}. "
         "Without a Raft quorum your swarm will be inaccessible. "

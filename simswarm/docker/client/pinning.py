@@ -1,10 +1,10 @@
-"""Pin the image of a service: add the digest that its tag has in the registry at that moment.
+"""Pins a service's image by appending the digest that its tag currently has in the registry.
 
-`service create`, `service update --image` and `stack deploy` do so. Other updates send the image as
-the service has it.
+`service create`, `service update --image` and `stack deploy` pin images; other updates send the
+image unchanged. Unlike Docker, simswarm does not add the image's platforms to the placement.
 
 Source: moby client/service_create.go, service_update.go; docker/cli cli/command/service/create.go,
-update.go. Not here: the image's platforms, which docker adds to the service's placement.
+update.go.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.image_names import is_image_name, tagged
+from simswarm.swarm.model.image_names import is_image_name, normalize_image_reference
 from simswarm.swarm.model.specs import ServiceSpec
 
 DigestLookup: TypeAlias = Callable[[str], str | None]
-"""Asks the registry for the digest of an image; None: it is down, or lacks the image."""
+"""A function that returns an image's digest, or None if the registry or image is unavailable."""
 
 NOT_PINNED = (
     "image {0} could not be accessed on a registry to record\nits digest. Each node will access "
@@ -27,12 +27,13 @@ NOT_PINNED = (
 )
 
 
-def pinned(spec: ServiceSpec, registry: DigestLookup | None) -> tuple[ServiceSpec, str]:
-    """Return a spec with its image as docker sends it, and docker's warning if there is one.
+def pin_image(spec: ServiceSpec, registry: DigestLookup | None) -> tuple[ServiceSpec, str]:
+    """Return the spec with its image as the Docker CLI sends it, and a warning if pinning failed.
 
-    `nginx` becomes `nginx:latest`, and with a registry that answers `nginx:latest@sha256:…`.
+    `nginx` becomes `nginx:latest`, or `nginx:latest@sha256:…` if the registry responds. The warning
+    is empty unless the lookup failed.
     """
-    image, warning = tagged(spec.task.container.image), ""
+    image, warning = normalize_image_reference(spec.task.container.image), ""
     if registry is not None and is_image_name(image):
         digest = registry(image)
         if digest is None:
@@ -43,6 +44,6 @@ def pinned(spec: ServiceSpec, registry: DigestLookup | None) -> tuple[ServiceSpe
     return replace(spec, task=replace(spec.task, container=container)), warning
 
 
-def unpinned_images(warnings: str) -> list[str]:
-    """List the images of which the warnings of a command say that they couldn't be pinned."""
+def find_unpinned_images(warnings: str) -> list[str]:
+    """Return the images that could not be pinned, according to a command's warnings."""
     return list(dict.fromkeys(re.findall(r"^image (\S+) could not be accessed", warnings, re.M)))

@@ -1,4 +1,4 @@
-"""A docker command as a generator: it yields requests to a manager and is sent their results.
+"""Runs docker commands as generators ("scripts") that yield requests and receive their results.
 
     @conversation
     def remove(name: str) -> Script[str]:
@@ -6,13 +6,13 @@
         yield from ask(RemoveService(found.services[0].id), Removed)
         return name                    # printed on stdout; `raise Refusal(…)` prints on stderr
 
-Nothing is tried again: a version that is out of date is for the user to see.
+Requests are never retried: a version conflict is reported to the user.
 
 Invariants:
-    I1. At most one request is out at a time; `on_result` takes its result.
-    I2. A conversation does nothing by itself: no clock, no randomness.
+    I1. At most one request is in flight at a time; its result is passed to `on_result`.
+    I2. A conversation is passive and deterministic: it uses no clock and no randomness.
 
-Not here: waiting for tasks (docker's progress bars).
+Waiting for tasks to converge (Docker's progress bars) is not implemented.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from collections.abc import Callable, Generator
 from functools import wraps
 from typing import ParamSpec, TypeAlias, TypeVar
 
-from simswarm.docker.errors import FROM_DAEMON, Refusal, daemon_error, template_error
+from simswarm.docker.errors import FROM_DAEMON, Refusal, format_daemon_error, format_template_error
 from simswarm.swarm.base.gotemplate import BadTemplate
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.control import CallFailed, LocalRequest, Request, Result
@@ -31,32 +31,37 @@ R = TypeVar("R", bound=Result)
 T = TypeVar("T")
 
 
-class Warn(Value, frozen=True):
-    """Print a text on stderr and go on."""
+class StderrWarning(Value, frozen=True):
+    """A warning that a running docker command yields, to be printed on stderr."""
 
     text: str
 
 
-Script: TypeAlias = Generator[Request | LocalRequest | Warn | None, Result, T]
-"""Yields requests, is sent their results, and returns a `T`; a command's returns what it prints.
+Script: TypeAlias = Generator[Request | LocalRequest | StderrWarning | None, Result, T]
+"""A generator that yields requests, receives their results, and returns a `T`.
 
-Logs and events come in many results: `yield None` waits for another one of the last request."""
+A command's script returns its output. Logs and events are streamed as several results: `yield None`
+waits for the next result of the last request.
+"""
 
 
 class Done(Value, frozen=True):
-    """A command has ended. `error` is empty if it succeeded."""
+    """The result of a finished command. `error` is empty if the command succeeded."""
 
     output: str
     error: str
     warnings: str = ""
-    """The texts that it has printed on stderr before."""
+    """The warnings that the command printed on stderr while it ran."""
 
 
 Step: TypeAlias = Request | LocalRequest | Done | None
 
 
 class Conversation:
-    """A command under way: the caller sends its requests and hands in the results."""
+    """A running docker command, driven by its caller like a coroutine.
+
+    The command yields API requests. The caller sends each request and passes the result back.
+    """
 
     __slots__ = ("_script", "_warnings")
 
@@ -65,21 +70,27 @@ class Conversation:
         self._warnings: list[str] = []
 
     def start(self) -> Step:
-        """Run to the first request, or to the end."""
-        return self._resume(None)
+        """Run the command up to its first API request, and return that request.
+
+        If the command finishes without a request, return `Done`.
+        """
+        return self._resume_script(None)
 
     def on_result(self, result: Result) -> Step:
-        """Run to the next request, or to the end; None: the last request has more results."""
-        return self._resume(result)
+        """Pass a result to the script, and return its next request or `Done`.
+
+        Return None if the script waits for another result of the last request.
+        """
+        return self._resume_script(result)
 
     def __iter__(self) -> Script[str]:
-        """Run as a part of another script: `yield from`."""
+        """Return the underlying script, so that another script can `yield from` it."""
         return self._script
 
-    def _resume(self, result: Result | None) -> Step:
+    def _resume_script(self, result: Result | None) -> Step:
         try:
             step = self._script.send(result)  # type: ignore[arg-type]  # None starts it
-            while isinstance(step, Warn):
+            while isinstance(step, StderrWarning):
                 self._warnings.append(step.text)
                 step = next(self._script)
             return step
@@ -88,12 +99,12 @@ class Conversation:
         except Refusal as refusal:
             output, error = refusal.output, refusal.error
         except BadTemplate as wrong:
-            output, error = "", template_error(wrong)
+            output, error = "", format_template_error(wrong)
         return Done(output, error, "\n".join(self._warnings))
 
 
 def conversation(script: Callable[P, Script[str]]) -> Callable[P, Conversation]:
-    """Make a function return a `Conversation` that runs its script."""
+    """Decorate a script function so that it returns a `Conversation`."""
 
     @wraps(script)
     def begin(*args: P.args, **kwargs: P.kwargs) -> Conversation:
@@ -102,29 +113,29 @@ def conversation(script: Callable[P, Script[str]]) -> Callable[P, Conversation]:
     return begin
 
 
-def ask(request: Request | LocalRequest | None, expected: type[R]) -> Script[R]:
-    """Send a request; raise `Refusal` unless it is answered as expected."""
+def send_request(request: Request | LocalRequest | None, expected: type[R]) -> Script[R]:
+    """Send a request and return its result. Raise `Refusal` unless it has the expected type."""
     return expect_result((yield request), expected)
 
 
 def expect_result(result: Result, expected: type[R]) -> R:
-    """Return a result that is as expected; raise `Refusal` for any other."""
+    """Return `result` if it has the expected type; otherwise raise `Refusal`."""
     if isinstance(result, expected):
         return result
     if isinstance(result, CallFailed):
-        raise Refusal(daemon_error(result))
+        raise Refusal(format_daemon_error(result))
     raise Refusal(f"{FROM_DAEMON}unexpected {type(result).__name__}")
 
 
-def finish(output: str, error: str) -> str:
-    """Return a command's output; raise `Refusal` if there is an error, too."""
+def return_output_or_raise(output: str, error: str) -> str:
+    """Return a command's output, or raise `Refusal` with the output if `error` is not empty."""
     if error:
         raise Refusal(error, output)
     return output
 
 
-def prefixed(prefix: str, script: Script[T]) -> Script[T]:
-    """Run a script whose error messages begin with a prefix."""
+def run_with_error_prefix(prefix: str, script: Script[T]) -> Script[T]:
+    """Run a script, and prepend `prefix` to its error message if it fails."""
     try:
         return (yield from script)
     except Refusal as refusal:
@@ -132,11 +143,11 @@ def prefixed(prefix: str, script: Script[T]) -> Script[T]:
 
 
 def run_all(*parts: str | Script[str] | Conversation, keep_going: bool = False) -> Script[str]:
-    """Run scripts one after another; texts between them are printed as they are.
+    """Run several command generators (scripts) in sequence, and concatenate their output.
 
     Args:
-        parts: Scripts and texts.
-        keep_going: Go on after a script that fails.
+        parts: The scripts. Strings among them are added to the output as they are.
+        keep_going: Continue with the remaining parts after a script fails.
     """
     output, errors = [], []
     for part in parts:
@@ -147,4 +158,4 @@ def run_all(*parts: str | Script[str] | Conversation, keep_going: bool = False) 
             errors.append(refusal.error)
             if not keep_going:
                 break
-    return finish("\n".join(filter(None, output)), "\n".join(errors))
+    return return_output_or_raise("\n".join(filter(None, output)), "\n".join(errors))

@@ -1,10 +1,10 @@
-"""Changes of a service's or a node's spec, and the spec that results from them.
+"""Describes updates to service and node specs, and applies them.
 
-A change is a frozen value, made from the flags of `docker service update` or from a scenario's
-`update`. It names fields by their path in `ServiceSpec`; all other fields stay as they are.
+A change is an immutable value, built from the flags of `docker service update` or from a scenario's
+`update`. It identifies fields by their path in `ServiceSpec`; all other fields are left unchanged.
+Flags are parsed in `commands/service_flags.py`, and `operations.py` sends the new spec.
 
 Source: docker/cli cli/command/service/update.go (updateService and below), node/update.go.
-Not here: reading flags (`commands/service_flags.py`), sending the result (`operations.py`).
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from simswarm.docker.capabilities import RESET, capabilities, in_effect
+from simswarm.docker.capabilities import RESET, effective_capabilities, normalize_capabilities
 from simswarm.docker.errors import Refusal
 from simswarm.docker.spec_fields import edit_field
-from simswarm.docker.values import Lookup, fill_from_environment, key_value
+from simswarm.docker.values import Lookup, fill_from_environment, parse_key_value
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Labels, Value, labels, replace
 from simswarm.swarm.model.networks import NetworkReference
@@ -48,26 +48,29 @@ class ListChange(Value, frozen=True):
 
 
 class ServiceChange(Value, frozen=True):
-    """Everything that an update can change in a service."""
+    """The changes that an update makes to a service spec."""
 
     settings: Mapping[str, Any] = {}
-    """Path → new value, such as `task.container.image`."""
+    """New values by spec path, such as `task.container.image`."""
     lists: Mapping[str, ListChange] = {}
-    """Path → changes of a list, for the paths in `_EDITS`. Networks are meant by name."""
+    """List changes by spec path, for the paths in `_EDITS`. Networks are identified by name."""
     replicas: int | None = None
     max_concurrent: int | None = None
-    """For new jobs; docker ignores it in an update."""
+    """The concurrency limit of a new job. Docker ignores it in an update."""
     force: bool = False
     no_health_check: bool | None = None
-    """True: no health check, whatever the image says; False: this no longer applies."""
+    """The value of `--no-healthcheck`, or None if the flag was not given.
+
+    True disables the health check, including one that the image defines. False undoes that.
+    """
     log_driver: str = ""
     log_options: tuple[str, ...] = ()
-    """`NAME=value`; they have no effect without a driver."""
+    """Log driver options as `NAME=value`. They are ignored unless `log_driver` is set."""
     credential_spec: str | None = None
-    """`SOURCE://LOCATION`, for Windows containers; an empty text removes the old one."""
+    """The Windows credential spec as `SOURCE://LOCATION`. An empty string removes it."""
 
-    def in_environment(self, variable: Lookup) -> ServiceChange:
-        """Give variables and log options without a value those of the client's environment."""
+    def fill_from_client_environment(self, variable: Lookup) -> ServiceChange:
+        """Fill in variables and log options that have no value from the client's environment."""
         lists = dict(self.lists)
         if ENV in lists:
             lists[ENV] = replace(lists[ENV], add=fill_from_environment(lists[ENV].add, variable))
@@ -77,7 +80,7 @@ class ServiceChange(Value, frozen=True):
 
 
 class NodeChange(Value, frozen=True):
-    """Everything that `docker node update` can change in a node."""
+    """The changes that `docker node update` makes to a node spec."""
 
     labels: ListChange = ListChange()
     availability: Availability | None = None
@@ -89,11 +92,11 @@ def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in values.items() if value is not None}
 
 
-def changed_node(spec: NodeSpec, change: NodeChange) -> NodeSpec:
-    """Apply a change to a spec. A label that is both added and removed is gone, as in docker.
+def apply_node_change(spec: NodeSpec, change: NodeChange) -> NodeSpec:
+    """Apply a change to a node spec. As in Docker, removing a label wins over adding it.
 
     Raises:
-        Refusal: a label to be removed isn't there.
+        Refusal: A label to be removed does not exist.
     """
     known = {**dict(spec.labels), **dict(change.labels.add)}
     for key in change.labels.rm:
@@ -104,28 +107,28 @@ def changed_node(spec: NodeSpec, change: NodeChange) -> NodeSpec:
     return replace(spec, labels=labels(known), **new)
 
 
-def changed_service(
+def apply_service_change(
     spec: ServiceSpec, change: ServiceChange, network_ids: Mapping[str, str] | None = None
 ) -> ServiceSpec:
-    """Apply a change to a spec.
+    """Return a service spec with a change applied.
 
     Args:
-        spec: The spec.
-        change: The change.
+        spec: The current spec.
+        change: The change to apply.
         network_ids: The ids of the networks in the change, by name.
 
     Raises:
-        Refusal: docker itself refuses it.
+        Refusal: The Docker CLI would refuse the change.
     """
     has_health = any(path.startswith(HEALTH) for path in change.settings)
     if change.no_health_check:
         if has_health:
             raise Refusal(HEALTH_CONFLICT)
-        spec = edit_field(spec, HEALTH, _new, HealthCheck(test=("NONE",)))
+        spec = edit_field(spec, HEALTH, _replace_old_value, HealthCheck(test=("NONE",)))
     elif has_health or change.no_health_check is False:
-        spec = edit_field(spec, f"{HEALTH}.test", _without, ("NONE",))
-    spec = with_settings(spec, change)
-    networks = partial(_networks, ids=network_ids or {})
+        spec = edit_field(spec, f"{HEALTH}.test", _clear_if_equal, ("NONE",))
+    spec = with_single_valued_changes(spec, change)
+    networks = partial(_edit_networks, ids=network_ids or {})
     for path, items in change.lists.items():
         spec = edit_field(spec, path, _EDITS.get(path, networks), items)
     if change.force:
@@ -140,64 +143,68 @@ def changed_service(
 HEALTH_CONFLICT = "--no-healthcheck conflicts with --health-* options"
 
 
-def with_settings(spec: ServiceSpec, change: ServiceChange) -> ServiceSpec:
-    """Apply the settings of a change, and its log driver and credential spec."""
+def with_single_valued_changes(spec: ServiceSpec, change: ServiceChange) -> ServiceSpec:
+    """Return a service spec with the single-valued fields of a `ServiceChange` applied.
+
+    These include the log driver and the credential spec.
+    """
     for path, value in change.settings.items():
-        spec = edit_field(spec, path, _new, value)
+        spec = edit_field(spec, path, _replace_old_value, value)
     if change.log_driver:
-        options = labels(dict(key_value(one) for one in change.log_options))
-        spec = edit_field(spec, "task.log_driver", _new, change.log_driver)
-        spec = edit_field(spec, f"{OPTIONS}.log_options", _new, options)
+        options = labels(dict(parse_key_value(option) for option in change.log_options))
+        spec = edit_field(spec, "task.log_driver", _replace_old_value, change.log_driver)
+        spec = edit_field(spec, f"{OPTIONS}.log_options", _replace_old_value, options)
     if change.credential_spec is not None:
         source, _, location = change.credential_spec.partition("://")
         credentials = CredentialSpec(source, location) if source else None
-        spec = edit_field(spec, f"{OPTIONS}.credential_spec", _new, credentials)
+        spec = edit_field(spec, f"{OPTIONS}.credential_spec", _replace_old_value, credentials)
     return spec
 
 
-def _new(old: Any, new: Any) -> Any:
+def _replace_old_value(old: Any, new: Any) -> Any:
     return new
 
 
-def _without(old: tuple[str, ...], unwanted: tuple[str, ...]) -> tuple[str, ...]:
+def _clear_if_equal(old: tuple[str, ...], unwanted: tuple[str, ...]) -> tuple[str, ...]:
     return () if old == unwanted else old
 
 
 # ── lists ────────────────────────────────────────────────────────────────────────────────────
 
 
-def _sorted(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
-    """Add texts, remove others, and sort them; a text can be there twice."""
-    return tuple(sorted(one for one in (*old, *change.add) if one not in change.rm))
+def _edit_sorted_list(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
+    """Add and remove strings, and sort the result. Duplicates are kept."""
+    return tuple(sorted(item for item in (*old, *change.add) if item not in change.rm))
 
 
-def _distinct(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
-    """Like `_sorted`, but with every text once."""
-    return tuple(dict.fromkeys(_sorted(old, change)))
+def _edit_sorted_set(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
+    """Add and remove strings, and sort the result without duplicates."""
+    return tuple(dict.fromkeys(_edit_sorted_list(old, change)))
 
 
-def _preferences(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
-    return (*(one for one in old if one not in change.rm), *change.add)
+def _edit_placement_preferences(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
+    return (*(label for label in old if label not in change.rm), *change.add)
 
 
-def _hosts(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
+def _edit_extra_hosts(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
     """Remove `name` or `name:address` from lines of `/etc/hosts`, then add lines."""
-    found = []
+    lines = []
     for line in old:
         address, *names = line.split()
-        for gone in change.rm:
-            name, _, of = gone.partition(":")
-            names = [one for one in names if one != name or of not in ("", address)]
-        found += [f"{address} {' '.join(names)}"] if names else []
-    return tuple(dict.fromkeys((*found, *change.add)))
+        for removal in change.rm:
+            name, _, only_address = removal.partition(":")
+            names = [host for host in names if host != name or only_address not in ("", address)]
+        if names:
+            lines.append(f"{address} {' '.join(names)}")
+    return tuple(dict.fromkeys((*lines, *change.add)))
 
 
-def _networks(
+def _edit_networks(
     old: tuple[NetworkReference, ...], change: ListChange, ids: Mapping[str, str]
 ) -> tuple[NetworkReference, ...]:
-    """Change networks; docker sends them in order of their ids."""
-    gone = [ids.get(name, name) for name in change.rm]
-    kept = {one.target: one for one in old if one.target not in gone}
+    """Add and remove networks, and sort them by ID as the Docker CLI does."""
+    removed = [ids.get(name, name) for name in change.rm]
+    kept = {reference.target: reference for reference in old if reference.target not in removed}
     for new in change.add:
         id = ids.get(new.target, new.target)
         if id in kept:
@@ -206,104 +213,127 @@ def _networks(
     return tuple(kept[id] for id in sorted(kept))
 
 
-def _variables(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
-    """Change variables. A new value takes the place of the old one, even if `rm` names it, too."""
-    kept = [one for one in old if key_value(one)[0] not in change.rm]
+def _edit_env_variables(old: tuple[str, ...], change: ListChange) -> tuple[str, ...]:
+    """Add and remove environment variables. A variable that is both added and removed is set."""
+    kept = [variable for variable in old if parse_key_value(variable)[0] not in change.rm]
     if not change.add:
         return tuple(kept)
-    return tuple({key_value(one)[0]: one for one in (*kept, *change.add)}.values())
+    return tuple(
+        {parse_key_value(variable)[0]: variable for variable in (*kept, *change.add)}.values()
+    )
 
 
-def _labels(old: Labels, change: ListChange) -> Labels:
+def _edit_labels(old: Labels, change: ListChange) -> Labels:
     kept = {key: value for key, value in old if key not in change.rm}
     return labels({**kept, **dict(change.add)})
 
 
-def _by_key(change: ListChange) -> ListChange:
-    """Let `KEY=VALUE` remove KEY, whatever its value."""
-    return replace(change, rm=tuple(key_value(one)[0] for one in change.rm))
+def _reduce_removals_to_keys(change: ListChange) -> ListChange:
+    """Reduce the `KEY=VALUE` removals of a change to their keys."""
+    return replace(change, rm=tuple(parse_key_value(entry)[0] for entry in change.rm))
 
 
-def _sysctls(old: Labels, change: ListChange) -> Labels:
-    return _labels(old, _by_key(change))
+def _edit_sysctls(old: Labels, change: ListChange) -> Labels:
+    return _edit_labels(old, _reduce_removals_to_keys(change))
 
 
-def _references(old: tuple[Reference, ...], change: ListChange) -> tuple[Reference, ...]:
-    return (*(one for one in old if one.name not in change.rm), *change.add)
+def _edit_secret_or_config_references(
+    old: tuple[Reference, ...], change: ListChange
+) -> tuple[Reference, ...]:
+    return (*(reference for reference in old if reference.name not in change.rm), *change.add)
 
 
-def _generic(old: tuple[GenericResource, ...], change: ListChange) -> tuple[GenericResource, ...]:
-    by_kind = {one.kind: one for one in (*old, *change.add)}
+def _edit_generic_resources(
+    old: tuple[GenericResource, ...], change: ListChange
+) -> tuple[GenericResource, ...]:
+    by_kind = {resource.kind: resource for resource in (*old, *change.add)}
     for kind in change.rm:
         if by_kind.pop(kind, None) is None:
             raise Refusal(f"could not find generic-resource `{kind}` to remove it")
     return tuple(by_kind.values())
 
 
-def _mounts(old: tuple[Mount, ...], change: ListChange) -> tuple[Mount, ...]:
-    new = {one.target: one for one in change.add}
+def _edit_mounts(old: tuple[Mount, ...], change: ListChange) -> tuple[Mount, ...]:
+    new = {mount.target: mount for mount in change.add}
     if len(new) < len(change.add):
         raise Refusal("duplicate mount target")
-    by_target = {**{one.target: one for one in reversed(old)}, **new}
-    kept = [one for one in by_target.values() if one.target not in change.rm]
-    return tuple(sorted(kept, key=lambda one: (one.source, one.target)))
+    by_target = {**{mount.target: mount for mount in reversed(old)}, **new}
+    kept = [mount for mount in by_target.values() if mount.target not in change.rm]
+    return tuple(sorted(kept, key=lambda mount: (mount.source, mount.target)))
 
 
-def _ports(old: tuple[Port, ...], change: ListChange) -> tuple[Port, ...]:
-    """Change ports. One that was there already isn't added, even if it is removed."""
+def _edit_ports(old: tuple[Port, ...], change: ListChange) -> tuple[Port, ...]:
+    """Apply `--publish-add` and `--publish-rm` to a service's published ports.
+
+    If an existing port is both added and removed, the removal wins.
+    """
 
     def text(port: Port) -> str:
         return f"{port.published}:{port.target}/{port.protocol}/{port.mode}"
 
-    gone = [(port.target, port.protocol, port.mode) for port in change.rm]
-    there = {text(port): port for port in reversed(old)}
-    kept = [one for one in there.values() if (one.target, one.protocol, one.mode) not in gone]
-    return tuple(sorted((*kept, *(one for one in change.add if text(one) not in there)), key=text))
+    removed = [(port.target, port.protocol, port.mode) for port in change.rm]
+    existing = {text(port): port for port in reversed(old)}
+    kept = [
+        port for port in existing.values() if (port.target, port.protocol, port.mode) not in removed
+    ]
+    added = [port for port in change.add if text(port) not in existing]
+    return tuple(sorted((*kept, *added), key=text))
 
 
-def _ulimits(old: tuple[Ulimit, ...], change: ListChange) -> tuple[Ulimit, ...]:
-    limits = {one.name: one for one in old if one.name not in _by_key(change).rm}
-    limits |= {one.name: one for one in change.add}
+def _edit_ulimits(old: tuple[Ulimit, ...], change: ListChange) -> tuple[Ulimit, ...]:
+    limits = {
+        ulimit.name: ulimit
+        for ulimit in old
+        if ulimit.name not in _reduce_removals_to_keys(change).rm
+    }
+    limits |= {ulimit.name: ulimit for ulimit in change.add}
     return tuple(limits[name] for name in sorted(limits))
 
 
-def _capabilities(old: ContainerOptions, change: ListChange) -> ContainerOptions:
-    """Add capabilities to a container's, and drop others; one that is in both lists is added.
+def _edit_capabilities(old: ContainerOptions, change: ListChange) -> ContainerOptions:
+    """Add and drop a container's capabilities. A capability in both lists is added.
 
-    A capability that was dropped is no longer dropped if it is added; a second time adds it. The
-    same holds the other way round.
+    Adding a dropped capability only removes it from the drop list; a second update puts it on the
+    add list. Dropping an added capability works the same way.
     """
-    add, drop = capabilities(change.add), capabilities(change.rm)
-    added = capabilities(() if RESET in add else old.capabilities_add)
-    dropped = capabilities(() if RESET in drop else old.capabilities_drop)
-    for names, there, opposite in (
-        ([one for one in drop if one not in add], dropped, added),
+    add, drop = normalize_capabilities(change.add), normalize_capabilities(change.rm)
+    added = normalize_capabilities(() if RESET in add else old.capabilities_add)
+    dropped = normalize_capabilities(() if RESET in drop else old.capabilities_drop)
+    for names, target, opposite in (
+        ([name for name in drop if name not in add], dropped, added),
         (list(add), added, dropped),
     ):
         for name in names:
             if name in opposite:
                 del opposite[name]
             elif name != RESET:
-                there[name] = None
-    return replace(old, capabilities_add=in_effect(added), capabilities_drop=in_effect(dropped))
+                target[name] = None
+    return replace(
+        old,
+        capabilities_add=effective_capabilities(added),
+        capabilities_drop=effective_capabilities(dropped),
+    )
 
 
 _EDITS: Mapping[str, Callable[[Any, ListChange], Any]] = {
-    "labels": _labels,
-    "endpoint.ports": _ports,
-    ENV: _variables,
-    "task.container.labels": _labels,
-    MOUNTS: _mounts,
-    "task.container.secrets": _references,
-    "task.container.configs": _references,
-    "task.placement.constraints": _sorted,
-    "task.placement.preferences": _preferences,
-    "task.reservations.generic": _generic,
-    OPTIONS: _capabilities,
-    f"{OPTIONS}.groups": _sorted,
-    f"{OPTIONS}.hosts": _hosts,
-    f"{OPTIONS}.sysctls": _sysctls,
-    f"{OPTIONS}.ulimits": _ulimits,
-    **{f"{OPTIONS}.{name}": _distinct for name in ("nameservers", "dns_options", "dns_search")},
+    "labels": _edit_labels,
+    "endpoint.ports": _edit_ports,
+    ENV: _edit_env_variables,
+    "task.container.labels": _edit_labels,
+    MOUNTS: _edit_mounts,
+    "task.container.secrets": _edit_secret_or_config_references,
+    "task.container.configs": _edit_secret_or_config_references,
+    "task.placement.constraints": _edit_sorted_list,
+    "task.placement.preferences": _edit_placement_preferences,
+    "task.reservations.generic": _edit_generic_resources,
+    OPTIONS: _edit_capabilities,
+    f"{OPTIONS}.groups": _edit_sorted_list,
+    f"{OPTIONS}.hosts": _edit_extra_hosts,
+    f"{OPTIONS}.sysctls": _edit_sysctls,
+    f"{OPTIONS}.ulimits": _edit_ulimits,
+    **{
+        f"{OPTIONS}.{name}": _edit_sorted_set
+        for name in ("nameservers", "dns_options", "dns_search")
+    },
 }
-"""Path of a list → the function that changes it; `NETWORKS` needs the networks' ids as well."""
+"""The function that applies a `ListChange` to each list field of a service spec, by field path."""

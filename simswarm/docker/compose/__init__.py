@@ -1,6 +1,6 @@
-"""Stack files, as `docker stack deploy` reads them: from text to the specs of services.
+"""Loads stack files as `docker stack deploy` does, and converts them to service specs.
 
-Reading order: `loader` (docker's steps), `yaml`, `variables`, `schema`, `decode`, `merge`; `model`
-is their result, which `stacks` and `stack_services` convert to specs. The files that a stack names
-are read by `scenario/loading`.
+Reading order: `loader` (the loading steps), `yaml`, `variables`, `schema`, `decode`, `merge`. Their
+result is defined in `model`, and `stacks` and `stack_services` convert it to specs. The files that
+a stack refers to are read by `scenario/loading`.
 """

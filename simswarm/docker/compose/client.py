@@ -1,4 +1,4 @@
-"""Rules by which versions of the docker client read a stack file differently.
+"""Describes how Docker CLI versions differ in the way they read stack files.
 
 Source: docker/cli at the tags from v20.10.24 to v28.2.2, with the libraries vendored there.
 """
@@ -14,14 +14,17 @@ NEWEST_CLIENT = "28.2.2"
 
 
 class ClientChoice(NamedTuple):
-    """The versions that a scenario names as `cluster.client` and `cluster.engine`, if any."""
+    """The Docker CLI and Engine versions to simulate.
+
+    They come from the scenario keys `cluster.client` and `cluster.engine`, and are None if not set.
+    """
 
     client: str | None = None
     engine: str | None = None
 
     @property
     def name(self) -> str:
-        """The version of the client: by default the engine's."""
+        """The client version, which defaults to the engine version."""
         return self.client or self.engine_name
 
     @property
@@ -30,13 +33,14 @@ class ClientChoice(NamedTuple):
         return self.engine or DEFAULT_ENGINE
 
     def is_at_least(self, *since: int) -> bool:
-        """Tell whether the client has this version or a later one."""
+        """Return True if the client's version is `since` or later."""
         return is_at_least(self.name, since)
 
-    def for_unversioned(self, *, is_file: bool) -> str:
-        """Return the client that reads a stack without `version`, which those before 23 refuse.
+    def select_client_for_unversioned_stack(self, *, is_file: bool) -> str:
+        """Return the Docker CLI version to use for a stack file that has no `version` key.
 
-        A stack within a scenario needs no `version` unless the client is named.
+        Clients before 23 refuse such a stack. For a stack that is inlined in a scenario, the newest
+        client is used instead, unless the scenario sets `cluster.client`.
         """
         is_named = self.client or is_file
         return self.name if is_named or not client(self.name).before_23 else NEWEST_CLIENT
@@ -46,30 +50,30 @@ DEFAULT_CLIENT = ClientChoice()
 
 
 class Client(NamedTuple):
-    """A version of the docker client."""
+    """The stack file rules of one Docker CLI version."""
 
     name: str
     """The version, such as `28.2.2`."""
     newest_schema: int
-    """Compose versions up to 3.N are known."""
+    """The minor number N of the newest supported Compose file version, 3.N."""
     before_23: bool
-    """`version` must be given, and `3` means 3.0, not the newest."""
+    """True if `version` is required, and `3` means 3.0 rather than the newest version."""
     before_25: bool
-    """Hosts of `extra_hosts` are not separated by `=`."""
+    """True if `extra_hosts` does not support the `NAME=ADDRESS` form."""
     before_28: bool
-    """Files are read as YAML 1.1, and the schema doesn't check ports."""
+    """True if files are parsed as YAML 1.1, and the schema does not validate ports."""
     checks_images: bool
-    """A service without an image is refused before anything is sent."""
+    """True if the client refuses a service without an image before sending any request."""
 
 
 def client(name: str) -> Client:
-    """Return the rules of a client's version; an unknown text means the newest ones."""
-    found = version(name) or (99,)
+    """Return the rules of a client version, or the newest rules if `name` is not a version."""
+    numbers = version(name) or (99,)
     return Client(
         name,
-        next(schema for since, schema in _NEWEST_SCHEMA if found >= since),
-        before_23=found < (23,),
-        before_25=found < (25,),
-        before_28=found < (28,),
-        checks_images=found == (28,) or found >= (28, 2),
+        next(schema for since, schema in _NEWEST_SCHEMA if numbers >= since),
+        before_23=numbers < (23,),
+        before_25=numbers < (25,),
+        before_28=numbers < (28,),
+        checks_images=numbers == (28,) or numbers >= (28, 2),
     )

@@ -1,6 +1,6 @@
-"""Hints for refusals of stack files whose message, which is Docker's, doesn't say what to do.
+"""Provides hints for Docker's stack file errors, which do not explain how to fix the problem.
 
-Some messages have a remedy of their own. For the others the hint shows a right value of the key.
+Some errors have a specific remedy. For the others, the hint shows a valid value for the key.
 """
 
 from __future__ import annotations
@@ -8,37 +8,37 @@ from __future__ import annotations
 from simswarm.docker.compose.model import Path
 
 _REMEDIES = {
-    "Additional property": "remove it: docker stack deploy knows fewer keys than docker compose",
-    "unsupported options": "remove it: only docker compose knows this key",
+    "Additional property": "remove the key: docker stack deploy supports fewer keys than Compose",
+    "unsupported options": "remove the key: only docker compose supports it",
     "invalid interpolation format": "write ${NAME} for a variable, and $$ for a dollar sign",
-    "failed to cast": "give the variable a value that fits here, or a default: ${NAME:-1}",
-    "Non-string key": "write keys in quotes",
-    "json: unsupported value": "write it in quotes",
-    "no such file or directory": "paths are relative to the first stack file",
-    "is a directory": "name a file: file: ./name",
-    "data must be larger than 0": "the file can't be empty; put large ones in a volume",
-    "poorly formatted environment": "each line is NAME=value, without 'export'",
-    "invalid env file": "each line is NAME=value, without 'export'",
-    "replicas can only be used": "remove 'replicas': a global service has a task on each node",
-    "name must be": "use up to 63 letters, digits, - and _",
-    "invalid name": "use up to 64 letters, digits, -, _ and .",
-    " conflict": "remove one of the two",
-    "test and disable": "remove one of the two",
-    "cannot specify both": "keep only one of them",
-    "options are incompatible": "remove them, or change the type",
+    "failed to cast": "give the variable a value of the right type, or a default: ${NAME:-1}",
+    "Non-string key": "put mapping keys in quotes",
+    "json: unsupported value": "put the value in quotes",
+    "no such file or directory": "check the path, which is relative to the first stack file",
+    "is a directory": "specify the path of a file, such as file: ./name",
+    "data must be larger than 0": "the file can't be empty; put large files in a volume",
+    "poorly formatted environment": "write each line as NAME=value, without 'export'",
+    "invalid env file": "write each line as NAME=value, without 'export'",
+    "replicas can only be used": "remove 'replicas': a global service runs one task on each node",
+    "name must be": "use a name of up to 63 letters, digits, - and _",
+    "invalid name": "use a name of up to 64 letters, digits, -, _ and .",
+    " conflict": "remove one of the two conflicting keys",
+    "test and disable": "remove one of the two conflicting keys",
+    "cannot specify both": "keep only one of these keys",
+    "options are incompatible": "remove these options, or change the mount type",
     "invalid tmpfs source": "remove 'source'",
     "duplicate published ports": "publish each port once",
-    "duplicate ": "give each one a target of its own",
+    "duplicate ": "give each entry a different target",
     "dnsrr mode": "publish the port with mode: host, or remove endpoint_mode",
-    "cannot be negative": "use 0s or more",
-    "less than 1ms": "use 1ms or more",
-    "maxfailureratio": "such as max_failure_ratio: 0.2",
-    "overflows uint": "use 0 or more",
-    "expanding ": "templates have fields such as {{.Node.Hostname}} and {{.Task.Slot}}",
-    "plugin ": "network plugins aren't simulated: say driver: overlay",
-    "nvalid subnet": "such as subnet: 10.1.0.0/24",
+    "cannot be negative": "use a duration of at least 0s",
+    "less than 1ms": "use a duration of at least 1ms",
+    "maxfailureratio": "expected a value such as max_failure_ratio: 0.2",
+    "overflows uint": "use a non-negative number",
+    "expanding ": "use a valid template field, such as {{.Node.Hostname}} and {{.Task.Slot}}",
+    "plugin ": "network plugins aren't simulated: use driver: overlay",
+    "nvalid subnet": "expected a value such as subnet: 10.1.0.0/24",
 }
-"""Part of a message → hint; the first one that occurs counts."""
+"""Hints by a substring of Docker's message. The first matching entry is used."""
 _UPDATE = "{parallelism: 2, delay: 10s, failure_action: pause, order: start-first}"
 _EXAMPLES = {
     "image": "nginx:1.27",
@@ -65,23 +65,29 @@ _EXAMPLES = {
     "placement": "{constraints: [node.role == manager], preferences: [{spread: node.labels.zone}]}",
     "constraints": "[node.role == manager, node.labels.disk != hdd]",
 }
-"""Key of a service → right values."""
-_DECLARED = {
+"""Examples of valid values, by service key."""
+_TOP_LEVEL_EXAMPLES = {
     "services": "{web: {image: 'nginx:1.27'}}",
     "networks": "{front: {driver: overlay}, proxy: {external: true}}",
     "volumes": "{data: {}, old: {external: true}}",
     **dict.fromkeys(("secrets", "configs"), "{first: {file: ./first}, second: {external: true}}"),
 }
-"""Key at the top of a file → right values."""
-_OTHERWISE = "correct the value, or remove the key"
+"""Examples of valid values, by top-level key."""
+_DEFAULT_HINT = "correct the value, or remove the key"
 
 
-def hint_for(message: str, path: Path) -> str:
+def find_error_hint(message: str, path: Path) -> str:
     """Return a hint for Docker's message about a part of a stack file."""
-    for words, remedy in _REMEDIES.items():
-        if words in message:
+    for fragment, remedy in _REMEDIES.items():
+        if fragment in message:
             return remedy
     is_in_service = len(path) > 2 and path[0] == "services"
-    keys, examples = (reversed(path[2:]), _EXAMPLES) if is_in_service else (path[:1], _DECLARED)
-    known = (f"such as {key}: {examples[key]}" for key in map(str, keys) if key in examples)
-    return next(known, _OTHERWISE)
+    keys, examples = (
+        (reversed(path[2:]), _EXAMPLES) if is_in_service else (path[:1], _TOP_LEVEL_EXAMPLES)
+    )
+    hints = (
+        f"expected a value such as {key}: {examples[key]}"
+        for key in map(str, keys)
+        if key in examples
+    )
+    return next(hints, _DEFAULT_HINT)

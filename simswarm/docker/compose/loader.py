@@ -1,11 +1,11 @@
-"""Reads stack files into a `Config`, or refuses them with the words of docker's client.
+"""Loads stack files into a `Config`, or refuses them with the Docker CLI's error messages.
 
     YAML ─> forbidden keys ─> variables ─> schema ─> decoding ─> merging of several files
 
 Source: docker/cli cli/compose/loader/loader.go and cli/command/stack/loader/loader.go; the lists of
 ignored and forbidden keys are in cli/compose/types.
 
-Not here: the rules that docker checks while it converts a stack (`docker/compose/stacks.py`).
+The checks that Docker makes while converting a stack are in `docker/compose/stacks.py`.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ from simswarm.docker.compose.decode import (
     decode_service,
 )
 from simswarm.docker.compose.merge import merge
-from simswarm.docker.compose.model import Config, Path, Purpose, Remark, StackRefusal
-from simswarm.docker.compose.ports import ignored_addresses
+from simswarm.docker.compose.model import Config, Path, Purpose, StackRefusal, StackWarning
+from simswarm.docker.compose.ports import find_ports_with_host_address
 from simswarm.docker.compose.schema import validate
 from simswarm.docker.compose.variables import interpolate
-from simswarm.docker.compose.yaml import StackDocument, text_of
-from simswarm.docker.flags import BadValue, quoted
-from simswarm.docker.values import variables
+from simswarm.docker.compose.yaml import StackDocument, format_go_value
+from simswarm.docker.flags import BadValue, go_quote
+from simswarm.docker.values import parse_env_file
 from simswarm.files.problems import InvalidYaml
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.image_names import reference_error
+from simswarm.swarm.model.image_names import find_reference_error
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind
 
 DeclaredT = TypeVar(
@@ -46,8 +46,11 @@ DeclaredT = TypeVar(
 FileKind = Literal["env_file", "secret", "config"]
 ReadFile = Callable[[FileKind, str], bytes]
 FileObjects = tuple[tuple[str, compose.FileObjectConfig], ...]
-MOST_PORTS = 400_000
-"""Both ends of a mapping count: 8000-8010:80-90 are 20."""
+MAX_PORTS = 400_000
+"""The limit on the total size of a file's port ranges.
+
+Both sides of a mapping count: `8000-8010:80-90` counts as 20.
+"""
 _RANGE = re.compile(r"\b([0-9]{1,5})-([0-9]{1,5})\b")
 _UNSUPPORTED = (
     *("build", "cgroup_parent", "cgroupns_mode", "devices", "domainname", "external_links", "ipc"),
@@ -72,19 +75,19 @@ _FORBIDDEN = {
 
 
 class ComposeFile(NamedTuple):
-    """A stack file."""
+    """A stack file to be loaded: its name and its content."""
 
     name: str
-    """Its name, as the user gives it."""
+    """The file name, as the user gave it."""
     content: str | StackDocument | Mapping[str, Any]
-    """The text, or what was read from it."""
+    """The YAML text, the parsed document, or the parsed data."""
 
     def data(self, client: Client) -> Mapping[str, Any]:
-        """Return the file's data.
+        """Return the file's data, as the given client version parses it.
 
         Raises:
             StackRefusal: docker can't read the file.
-            ScenarioErrors: it is too large, or stands for too much.
+            ScenarioErrors: The file is too large, or its YAML aliases expand too far.
         """
         match self.content:
             case str(text):
@@ -93,7 +96,7 @@ class ComposeFile(NamedTuple):
                 except InvalidYaml as error:
                     raise StackRefusal(error.docker_message) from None
             case StackDocument() as document:
-                return document.read_by(client).content()
+                return document.reparse_for_client(client).content()
             case data:
                 return data
 
@@ -106,47 +109,47 @@ def load(
     folder: str = "/",
     purpose: Purpose = "deploy",
 ) -> Config:
-    """Read stack files like `docker stack deploy`.
+    """Load and merge stack files as `docker stack deploy` does.
 
     Args:
-        files: The files, in the order of the command's `-c`.
-        environment: The variables.
-        client: The version of docker's client: it changes what is allowed, and some meanings.
-        read: Reads another file, by its path in the stack file; raises OSError.
-        folder: The absolute path that relative ones begin at: the folder of the first file.
-        purpose: The command that reads them.
+        files: The files, in the order of the command's `-c` flags.
+        environment: The variables available for interpolation.
+        client: The Docker CLI version, which determines the accepted syntax and some semantics.
+        read: A function that reads a file that the stack refers to, or raises `OSError`.
+        folder: The absolute base directory of relative paths: that of the first file.
+        purpose: The command for which the files are loaded.
 
     Raises:
-        StackRefusal: docker refuses the files.
-        ScenarioErrors: a file is too large, or stands for too much.
+        StackRefusal: Docker would refuse the files.
+        ScenarioErrors: A file is too large, or its YAML aliases expand too far.
     """
     rules = client_of(client)
-    remarks: list[Remark] = []
+    remarks: list[StackWarning] = []
     contents: list[Mapping[str, Any]] = []
     for index, file in enumerate(files):
-        with _in_file(index, remarks):
+        with _attribute_errors_to_file(index, remarks):
             contents.append(file.data(rules))
-    version = _version(contents[0], rules)
+    version = _get_file_version(contents[0], rules)
     configs = []
     for index, content in enumerate(contents):
-        with _in_file(index, remarks):
-            if (other := _version(content, rules)) != version:
-                words = f"version mismatched between two composefiles : {version} and {other}"
-                raise StackRefusal(words, ("version",))
+        with _attribute_errors_to_file(index, remarks):
+            if (other := _get_file_version(content, rules)) != version:
+                message = f"version mismatched between two composefiles : {version} and {other}"
+                raise StackRefusal(message, ("version",))
             loader = _Loader(rules, version, environment, read, folder, index, remarks)
             configs.append(loader.load(content, purpose))
     config = merge(configs, rules)
     if purpose != "deploy":
         return replace(config, remarks=tuple(remarks))
-    remarks += _ignored(contents)
-    with _in_file(0, remarks):
+    remarks += _warn_about_ignored_keys(contents)
+    with _attribute_errors_to_file(0, remarks):
         if rules.checks_images:
-            _check_images(config.services)
+            _check_image_references(config.services)
     return replace(config, remarks=tuple(remarks))
 
 
 @contextmanager
-def _in_file(index: int, remarks: list[Remark]) -> Iterator[None]:
+def _attribute_errors_to_file(index: int, remarks: list[StackWarning]) -> Iterator[None]:
     try:
         yield
     except StackRefusal as error:
@@ -154,14 +157,14 @@ def _in_file(index: int, remarks: list[Remark]) -> Iterator[None]:
         raise
 
 
-def _version(content: Mapping[str, Any], client: Client) -> str:
-    given = text_of(content["version"]) if "version" in content else None
+def _get_file_version(content: Mapping[str, Any], client: Client) -> str:
+    declared = format_go_value(content["version"]) if "version" in content else None
     if client.before_23:
-        return {None: "1.0", "3": "3.0"}.get(given, given or "")
-    return f"3.{client.newest_schema}" if given in (None, "", "3") else given
+        return {None: "1.0", "3": "3.0"}.get(declared, declared or "")
+    return f"3.{client.newest_schema}" if declared in (None, "", "3") else declared
 
 
-def _services(content: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, Any]]]:
+def _iterate_services(content: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, Any]]]:
     services = content.get("services")
     if isinstance(services, Mapping):
         for name, service in services.items():
@@ -169,60 +172,60 @@ def _services(content: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, An
                 yield name, service
 
 
-def _explained(keys: Iterable[str], reasons: Mapping[str, str]) -> str:
+def _format_key_explanations(keys: Iterable[str], reasons: Mapping[str, str]) -> str:
     return "\n\n".join(f"{key}: {reasons[key]}" for key in sorted(keys))
 
 
-def first_uses(content: Mapping[str, Any], keys: Iterable[str]) -> dict[str, Path]:
-    """Return which of these keys services have, each with its first place."""
+def find_first_key_uses(content: Mapping[str, Any], keys: Iterable[str]) -> dict[str, Path]:
+    """Return the path of the first use of each of `keys` that occurs in a service."""
     used: dict[str, Path] = {}
-    for name, service in _services(content):
+    for name, service in _iterate_services(content):
         for key in keys:
             if key in service:
                 used.setdefault(key, ("services", name, key))
     return used
 
 
-def _ignored(contents: Sequence[Mapping[str, Any]]) -> Iterator[Remark]:
-    """Yield docker's remarks on keys that have no effect, one of each kind."""
+def _warn_about_ignored_keys(contents: Sequence[Mapping[str, Any]]) -> Iterator[StackWarning]:
+    """Yield Docker's warnings about ignored keys: one for unsupported, one for deprecated keys."""
     for keys, reasons in ((_UNSUPPORTED, None), (_DEPRECATED, _DEPRECATED)):
         used: dict[str, tuple[Path, int]] = {}
         for index, content in enumerate(contents):
-            for key, path in first_uses(content, keys).items():
+            for key, path in find_first_key_uses(content, keys).items():
                 used.setdefault(key, (path, index))
         if used:
             names = sorted(used)
             text = (
                 f"Ignoring unsupported options: {', '.join(names)}\n"
                 if reasons is None
-                else f"Ignoring deprecated options:\n\n{_explained(names, reasons)}\n"
+                else f"Ignoring deprecated options:\n\n{_format_key_explanations(names, reasons)}\n"
             )
-            yield Remark(text, *used[names[0]])
+            yield StackWarning(text, *used[names[0]])
 
 
-def _limit_ports(content: Mapping[str, Any]) -> None:
-    """Refuse ranges of ports that would fill the memory: they are short, and stand for many."""
+def _check_port_count(content: Mapping[str, Any]) -> None:
+    """Refuse port ranges that expand to so many ports that they would exhaust memory."""
     count = 0
-    for name, service in _services(content):
+    for name, service in _iterate_services(content):
         ports = service.get("ports")
         if not isinstance(ports, list):
             continue
         for entry in ports:
             count += sum(abs(int(end) - int(start)) for start, end in _RANGE.findall(str(entry)))
-            if count > MOST_PORTS:
-                message = f"more than {MOST_PORTS:,} published ports are not supported"
+            if count > MAX_PORTS:
+                message = f"more than {MAX_PORTS:,} published ports are not supported"
                 raise StackRefusal(message, ("services", name, "ports"))
 
 
-def _check_images(services: Sequence[compose.ServiceConfig]) -> None:
+def _check_image_references(services: Sequence[compose.ServiceConfig]) -> None:
     for service in services:
-        if reason := reference_error(service.image) if service.image else "no image specified":
-            words = f"invalid image reference for service {service.name}: {reason}"
-            raise StackRefusal(words, ("services", service.name, "image"))
+        if reason := find_reference_error(service.image) if service.image else "no image specified":
+            message = f"invalid image reference for service {service.name}: {reason}"
+            raise StackRefusal(message, ("services", service.name, "image"))
 
 
 class _Loader(NamedTuple):
-    """Reads one stack file."""
+    """The loader for a single stack file."""
 
     client: Client
     version: str
@@ -230,115 +233,124 @@ class _Loader(NamedTuple):
     read: ReadFile
     folder: str
     file: int
-    remarks: list[Remark]
+    remarks: list[StackWarning]
 
     def load(self, content: Mapping[str, Any], purpose: Purpose) -> Config:
-        """Return the file, without the remarks on it."""
-        self._refuse_forbidden(content)
+        """Validate and decode the file. Warnings go to `self.remarks`, not into the result."""
+        self._refuse_forbidden_keys(content)
         if purpose != "config without variables":
             content = interpolate(content, self.environment)
-        _limit_ports(content)
+        _check_port_count(content)
         refusals = list(validate(content, self.version, self.client))
         if refusals:
             refusals[0].others = tuple(refusals[1:])
             raise refusals[0]
-        services = tuple(self._service(*one) for one in content.get("services", {}).items())
+        services = tuple(
+            self._load_service(*entry) for entry in content.get("services", {}).items()
+        )
         return Config(
             self.client.name,
             services,
-            self._declared(content, "networks", NETWORK),
-            self._declared(content, "volumes", VOLUME),
-            self._with_contents("secret", self._declared(content, "secrets", FILE_OBJECT)),
-            self._with_contents("config", self._declared(content, "configs", FILE_OBJECT)),
+            self._load_declared_objects(content, "networks", NETWORK),
+            self._load_declared_objects(content, "volumes", VOLUME),
+            self._with_file_contents(
+                "secret", self._load_declared_objects(content, "secrets", FILE_OBJECT)
+            ),
+            self._with_file_contents(
+                "config", self._load_declared_objects(content, "configs", FILE_OBJECT)
+            ),
             version=self.version,
             extensions=tuple(item for item in content.items() if item[0].startswith("x-")),
         )
 
-    def _refuse_forbidden(self, content: Mapping[str, Any]) -> None:
-        used = first_uses(content, _FORBIDDEN)
+    def _refuse_forbidden_keys(self, content: Mapping[str, Any]) -> None:
+        used = find_first_key_uses(content, _FORBIDDEN)
         if used:
-            words = _explained(used, _FORBIDDEN)
-            message = f"Compose file contains unsupported options:\n\n{words}\n"
+            reasons = _format_key_explanations(used, _FORBIDDEN)
+            message = f"Compose file contains unsupported options:\n\n{reasons}\n"
             raise StackRefusal(message, next(iter(used.values())), key=True)
 
-    def _warn(self, words: str, path: Path) -> None:
-        text = f'time="<time>" level=warning msg={quoted(words)}'
-        self.remarks.append(Remark(text, path, self.file))
+    def _warn(self, message: str, path: Path) -> None:
+        text = f'time="<time>" level=warning msg={go_quote(message)}'
+        self.remarks.append(StackWarning(text, path, self.file))
 
-    def _absolute(self, path: str) -> str:
+    def _make_absolute_path(self, path: str) -> str:
         if path.startswith("/"):
             return path
         return posixpath.normpath(posixpath.join(self.folder, path))
 
-    def _service(self, name: str, content: Mapping[str, Any]) -> compose.ServiceConfig:
+    def _load_service(self, name: str, content: Mapping[str, Any]) -> compose.ServiceConfig:
         path = ("services", name)
         service = decode_service(name, content, self.client)
-        for index, one in enumerate(content.get("ports") or ()):
-            for port in ignored_addresses(one):
+        for index, entry in enumerate(content.get("ports") or ()):
+            for port in find_ports_with_host_address(entry):
                 shown = re.sub(r"[][]", "", port) if self.client.before_23 else port
-                words = f"ignoring IP-address ({shown}) service will listen on '0.0.0.0'"
-                self._warn(words, (*path, "ports", index))
+                message = f"ignoring IP-address ({shown}) service will listen on '0.0.0.0'"
+                self._warn(message, (*path, "ports", index))
         files = content.get("env_file", ())
         files = [files] if isinstance(files, str) else files
         environment: dict[str, str | None] = {}
         for index, file in enumerate(files):
-            environment |= self._variables(file, (*path, "env_file", index))
-        environment = self._filled(environment) | self._filled(dict(service.environment))
+            environment |= self._read_env_file(file, (*path, "env_file", index))
+        environment = self._fill_from_environment(environment) | self._fill_from_environment(
+            dict(service.environment)
+        )
         volumes = (
-            self._volume(one, (*path, "volumes", index))
-            for index, one in enumerate(service.volumes)
+            self._resolve_volume_source(config, (*path, "volumes", index))
+            for index, config in enumerate(service.volumes)
         )
         return replace(
             service, environment=tuple(sorted(environment.items())), volumes=tuple(volumes)
         )
 
-    def _filled(self, variables: Mapping[str, str | None]) -> dict[str, str | None]:
-        """Return variables with the environment's values where they have none."""
-        return {key: one or self.environment.get(key, one) for key, one in variables.items()}
+    def _fill_from_environment(self, variables: Mapping[str, str | None]) -> dict[str, str | None]:
+        """Fill in variables that have no value from the environment."""
+        return {key: value or self.environment.get(key, value) for key, value in variables.items()}
 
-    def _variables(self, file: str, path: Path) -> dict[str, str]:
-        absolute = self._absolute(file)
+    def _read_env_file(self, file: str, path: Path) -> dict[str, str]:
+        absolute = self._make_absolute_path(file)
         invalid = "" if self.client.before_28 else f"invalid env file ({absolute}): "
         try:
-            found = variables(self.read("env_file", file), self.environment.get)
+            entries = parse_env_file(self.read("env_file", file), self.environment.get)
         except OSError as error:
             invalid = invalid if isinstance(error, IsADirectoryError) else ""
-            raise StackRefusal(f"{invalid}{reason(error, absolute)}", path) from None
+            raise StackRefusal(f"{invalid}{format_os_error(error, absolute)}", path) from None
         except BadValue as error:
             invalid = invalid or "poorly formatted environment: "
             raise StackRefusal(f"{invalid}{error}", path) from None
-        return {name: value for name, _, value in (one.partition("=") for one in found)}
+        return {name: value for name, _, value in (entry.partition("=") for entry in entries)}
 
-    def _volume(
+    def _resolve_volume_source(
         self, volume: compose.ServiceVolumeConfig, path: Path
     ) -> compose.ServiceVolumeConfig:
         source = volume.source
         if volume.type != "bind":
             return volume
         if not source:
-            words = 'invalid mount config for type "bind": field Source must not be empty'
-            raise StackRefusal(words, path)
+            message = 'invalid mount config for type "bind": field Source must not be empty'
+            raise StackRefusal(message, path)
         if source.startswith("~") and "HOME" in self.environment:
             source = self.environment["HOME"] + source[1:]
         elif source.startswith("~"):
             self._warn("cannot expand '~', because the environment lacks HOME", path)
         is_windows = re.match(r"[A-Za-z]:[\\/]|\\\\[^\\]+\\", source) is not None
-        return replace(volume, source=source if is_windows else self._absolute(source))
+        return replace(volume, source=source if is_windows else self._make_absolute_path(source))
 
-    def _declared(
+    def _load_declared_objects(
         self, content: Mapping[str, Any], section: str, decoder: Decoder
     ) -> tuple[tuple[str, DeclaredT], ...]:
         """Return the networks, volumes, secrets or configs that the file declares."""
-        given = content.get(section, {})
-        found = decode_section(section, given, decoder, self.client)
+        entries = content.get(section, {})
+        decoded = decode_section(section, entries, decoder, self.client)
         return tuple(
-            (key, self._named(section, key, found[key], given[key])) for key in sorted(found)
+            (key, self._resolve_external_name(section, key, decoded[key], entries[key]))
+            for key in sorted(decoded)
         )
 
-    def _named(
-        self, section: str, key: str, declared: DeclaredT, given: Mapping[str, Any] | None
+    def _resolve_external_name(
+        self, section: str, key: str, declared: DeclaredT, entry: Mapping[str, Any] | None
     ) -> DeclaredT:
-        """Return an object with its own name, if it has one, and with its content."""
+        """Validate an external object and resolve its name. Return other objects unchanged."""
         kind = section[:-1]
         path: Path = (section, key)
         if not declared.external:
@@ -346,43 +358,43 @@ class _Loader(NamedTuple):
         if isinstance(declared, compose.VolumeConfig):
             for name in ("driver", "driver_opts", "labels"):
                 if getattr(declared, name):
-                    words = f'conflicting parameters "external" and "{name}" specified for volume'
-                    raise StackRefusal(f'{words} "{key}"', (*path, name))
-        external = (given or {}).get("external")
+                    message = f'conflicting parameters "external" and "{name}" specified for volume'
+                    raise StackRefusal(f'{message} "{key}"', (*path, name))
+        external = (entry or {}).get("external")
         old_name = external.get("name") if isinstance(external, Mapping) else None
         if not old_name:
             return replace(declared, name=declared.name or key)
-        both = f"{kind}.external.name and {kind}.name conflict"
+        conflict = f"{kind}.external.name and {kind}.name conflict"
         if declared.name:
-            raise StackRefusal(f"{kind} {key}: {both}; only use {kind}.name", path)
+            raise StackRefusal(f"{kind} {key}: {conflict}; only use {kind}.name", path)
         if int(self.version.partition(".")[2]) >= (4 if kind == "volume" else 5):
             instead = f"{kind}.external.name is deprecated in favor of {kind}.name"
             self._warn(f"{kind} {key}: {instead}", (*path, "external"))
         return replace(declared, name=old_name)
 
-    def _with_contents(self, kind: SecretOrConfigKind, found: FileObjects) -> FileObjects:
-        """Add to secrets or configs what their files hold."""
-        return tuple((key, self._with_content(kind, key, one)) for key, one in found)
+    def _with_file_contents(self, kind: SecretOrConfigKind, objects: FileObjects) -> FileObjects:
+        """Return secrets or configs with the content of their files added."""
+        return tuple((key, self._with_file_content(kind, key, config)) for key, config in objects)
 
-    def _with_content(
+    def _with_file_content(
         self, kind: SecretOrConfigKind, key: str, declared: compose.FileObjectConfig
     ) -> compose.FileObjectConfig:
         if declared.external:
             return declared
         if declared.driver:
             if declared.file:
-                both = f"{kind}.driver and {kind}.file conflict"
-                words = f"{kind} {key}: {both}; only use {kind}.driver"
-                raise StackRefusal(words, (f"{kind}s", key))
+                conflict = f"{kind}.driver and {kind}.file conflict"
+                message = f"{kind} {key}: {conflict}; only use {kind}.driver"
+                raise StackRefusal(message, (f"{kind}s", key))
             return declared
-        path = self._absolute(declared.file)
+        path = self._make_absolute_path(declared.file)
         try:
             return replace(declared, file=path, data=self.read(kind, declared.file))
         except OSError as error:
-            return replace(declared, file=path, unreadable=reason(error, path))
+            return replace(declared, file=path, unreadable=format_os_error(error, path))
 
 
-def reason(error: OSError, path: str) -> str:
-    """Say like Go why a file can't be read."""
+def format_os_error(error: OSError, path: str) -> str:
+    """Format a file read error as Go does, such as `open PATH: permission denied`."""
     verb = "read" if isinstance(error, IsADirectoryError) else "open"
     return f"{verb} {path}: {(error.strerror or 'invalid argument').lower()}"

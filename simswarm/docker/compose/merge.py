@@ -1,8 +1,8 @@
 """Merges several stack files: `docker stack deploy -c base.yml -c production.yml`.
 
-A later file replaces what it sets, and only that: it can't turn a switch off. Lists grow, except
-those with a key: ports are known by the published one, mounts by their target, secrets and configs
-by their source. Declared networks, volumes, secrets and configs are replaced as a whole.
+A later file overrides only the values that it sets, and can't reset a boolean to false. Lists are
+concatenated, except for lists that are merged by key: ports by published port, mounts by target,
+secrets and configs by source. Top-level networks, volumes, secrets and configs are replaced whole.
 
 Source: docker/cli cli/compose/loader/merge.go, mergo.
 """
@@ -18,98 +18,109 @@ from simswarm.swarm.base.values import Value, replace
 
 ValueT = TypeVar("ValueT", bound=Value)
 _MAPPINGS = ("driver_opts", "labels", "networks", "options", "sysctls", "ulimits")
-_LISTS = {"ports": "published", "secrets": "source", "configs": "source", "volumes": "target"}
-_WHOLE = ("command", "entrypoint")
+_LIST_MERGE_KEYS = {
+    "ports": "published",
+    "secrets": "source",
+    "configs": "source",
+    "volumes": "target",
+}
+_REPLACED_LISTS = ("command", "entrypoint")
 _NUMBERS = ("max_attempts", "parallelism", "replicas", "retries")
 
 
 def merge(configs: Iterable[Config], client: Client) -> Config:
-    """Merge stack files, later ones into the first."""
+    """Merge stack files in order; later files override earlier ones."""
     base, *others = configs
     for other in others:
-        services = {one.name: one for one in base.services}
-        for one in other.services:
-            known = services.get(one.name)
-            services[one.name] = one if known is None else _merged(known, one, client)
+        services = {config.name: config for config in base.services}
+        for service in other.services:
+            known = services.get(service.name)
+            services[service.name] = (
+                service if known is None else _merge_struct(known, service, client)
+            )
         base = replace(
             base,
             services=tuple(services[name] for name in sorted(services)),
-            networks=_updated(base.networks, other.networks),
-            volumes=_updated(base.volumes, other.volumes),
-            secrets=_updated(base.secrets, other.secrets),
-            configs=_updated(base.configs, other.configs),
+            networks=_merge_key_value_pairs(base.networks, other.networks),
+            volumes=_merge_key_value_pairs(base.volumes, other.volumes),
+            secrets=_merge_key_value_pairs(base.secrets, other.secrets),
+            configs=_merge_key_value_pairs(base.configs, other.configs),
             remarks=base.remarks + other.remarks,
         )
     return base
 
 
-def _updated(base: Any, other: Any) -> Any:
-    return tuple(sorted({**dict(base), **dict(other)}.items()))
+def _merge_key_value_pairs(base: Any, override: Any) -> Any:
+    return tuple(sorted({**dict(base), **dict(override)}.items()))
 
 
-def _merged(base: ValueT, other: ValueT, client: Client) -> ValueT:
+def _merge_struct(base: ValueT, override: ValueT, client: Client) -> ValueT:
     fields = {
-        name: _field(name, getattr(base, name), getattr(other, name), client)
+        name: _merge_field(name, getattr(base, name), getattr(override, name), client)
         for name in base.__struct_fields__
     }
     return replace(base, **fields)
 
 
-def _field(name: str, mine: Any, other: Any, client: Client) -> Any:
-    if mine is None or other is None:
-        return other if mine is None else mine
-    if isinstance(mine, Logging):
-        return _logging(mine, other)
-    if isinstance(mine, Value):
-        return _merged(mine, other, client)
+def _merge_field(name: str, base: Any, override: Any, client: Client) -> Any:
+    if base is None or override is None:
+        return override if base is None else base
+    if isinstance(base, Logging):
+        return _merge_logging(base, override)
+    if isinstance(base, Value):
+        return _merge_struct(base, override, client)
     if name == "environment":
-        known = dict(mine)
-        changed = {key: one for key, one in other if one or not known.get(key)}
-        return _updated(mine, changed)
+        known = dict(base)
+        changed = {key: value for key, value in override if value or not known.get(key)}
+        return _merge_key_value_pairs(base, changed)
     if name == "unused":
-        return tuple(_merged_data(dict(mine), dict(other)).items())
+        return tuple(_merge_plain_data(dict(base), dict(override)).items())
     if name == "networks":
-        return _networks(dict(mine), dict(other))
+        return _merge_networks(dict(base), dict(override))
     if name in _MAPPINGS:
-        return _updated(mine, other)
-    if name in _LISTS and mine and not (name == "volumes" and client.before_23):
-        key = _LISTS[name]
-        found = {getattr(one, key): one for one in (*mine, *other)}
-        return tuple(found[one] for one in sorted(found))
-    if isinstance(mine, tuple) and (client.before_23 or name not in _WHOLE):
-        return mine + other
+        return _merge_key_value_pairs(base, override)
+    if name in _LIST_MERGE_KEYS and base and not (name == "volumes" and client.before_23):
+        key = _LIST_MERGE_KEYS[name]
+        by_key = {getattr(item, key): item for item in (*base, *override)}
+        return tuple(by_key[item_key] for item_key in sorted(by_key))
+    if isinstance(base, tuple) and (client.before_23 or name not in _REPLACED_LISTS):
+        return base + override
     if name in _NUMBERS and not client.before_23:
-        return other
-    return other or mine
+        return override
+    return override or base
 
 
-def _merged_data(mine: Any, other: Any) -> Any:
-    if isinstance(mine, dict) and isinstance(other, dict):
-        return mine | {key: _merged_data(mine.get(key), value) for key, value in other.items()}
-    return mine + other if isinstance(mine, list) and isinstance(other, list) else other or mine
+def _merge_plain_data(base: Any, override: Any) -> Any:
+    if isinstance(base, dict) and isinstance(override, dict):
+        return base | {
+            key: _merge_plain_data(base.get(key), value) for key, value in override.items()
+        }
+    if isinstance(base, list) and isinstance(override, list):
+        return base + override
+    return override or base
 
 
-def _logging(mine: Logging, other: Logging) -> Logging:
-    if mine.driver and other.driver and mine.driver != other.driver:
-        return other
+def _merge_logging(base: Logging, override: Logging) -> Logging:
+    if base.driver and override.driver and base.driver != override.driver:
+        return override
     # docker's client loses the options if the first file has none
-    options = _updated(mine.options, other.options) if mine.options else ()
-    return Logging(mine.driver or other.driver, options)
+    options = _merge_key_value_pairs(base.options, override.options) if base.options else ()
+    return Logging(base.driver or override.driver, options)
 
 
-def _networks(
-    mine: dict[str, ServiceNetworkConfig | None], other: dict[str, ServiceNetworkConfig | None]
+def _merge_networks(
+    base: dict[str, ServiceNetworkConfig | None], override: dict[str, ServiceNetworkConfig | None]
 ) -> Any:
-    found = {**other, **mine}
-    for name, settings in other.items():
-        known = mine.get(name)
+    merged = {**override, **base}
+    for name, settings in override.items():
+        known = base.get(name)
         if known is None or settings is None:
-            found[name] = known or settings
+            merged[name] = known or settings
             continue
-        found[name] = replace(
+        merged[name] = replace(
             known,
             aliases=settings.aliases,
             ipv4_address=settings.ipv4_address or known.ipv4_address,
             ipv6_address=settings.ipv6_address or known.ipv6_address,
         )
-    return tuple(sorted(found.items()))
+    return tuple(sorted(merged.items()))

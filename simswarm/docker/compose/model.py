@@ -1,11 +1,12 @@
-"""A stack file as `docker stack deploy` understands it, before it is converted to API specs.
+"""The data model of a parsed stack file, before it is converted to API specs.
 
-Fields are named like the keys of the file. Durations are in nanoseconds, sizes in bytes. None means
-that the file doesn't say; where docker makes no difference, a field has Go's zero value. Mappings
-are pairs sorted by key.
+Fields are named after the keys of the file. Durations are in nanoseconds, sizes in bytes. None
+means that the key is not set; where Docker does not distinguish unset from zero, a field defaults
+to Go's zero value. Mappings are stored as pairs sorted by key.
+
+Stack files are parsed by `loader.py`, and converted by `stacks.py` and `stack_services.py`.
 
 Source: docker/cli cli/compose/types.
-Not here: reading a stack file (`docker/compose/`), converting it (`docker/client/`).
 """
 
 from __future__ import annotations
@@ -16,37 +17,44 @@ from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import Labels, Value
 
 Path = tuple[str | int, ...]
-"""A place in a stack file: `("services", "web", "ports", 0)`."""
+"""The path to a value in a stack file, such as `("services", "web", "ports", 0)`."""
 Purpose = Literal["deploy", "config", "config without variables"]
 """The command for which files are read: `stack deploy`, `stack config`, or `stack config
 --skip-interpolation`."""
 COPY_KEY = "x-copy"
 IgnoredKeys = tuple[tuple[str, Any], ...]
-"""Keys with their values that only `docker stack config` shows."""
+"""Key-value pairs that Swarm ignores, but that `docker stack config` prints."""
 Environment = tuple[tuple[str, str | None], ...]
-"""Variables, sorted by name. None: the name alone, without a value."""
+"""Environment variables, sorted by name. A variable without a value maps to None."""
 
 
-class Remark(Value, frozen=True):
-    """A line that the client prints on stderr about a file that it accepts."""
+class StackWarning(Value, frozen=True):
+    """A warning that the Docker CLI prints on stderr about a stack file that it accepts."""
 
     text: str
-    """As printed; `<time>` stands for the time of day."""
+    """The printed text, with `<time>` as a placeholder for the timestamp."""
     path: Path = ()
     file: int = 0
 
 
 class StackRefusal(SimswarmError):
-    """Docker refuses the stack file. The message is what the client prints on stderr."""
+    """The error for a stack file that Docker refuses, with the message that the CLI prints."""
 
     def __init__(self, message: str, path: Path = (), hint: str = "", *, key: bool = False) -> None:
-        """`path`: the part that is refused, or its key; `hint`: a remedy, for `simswarm check`."""
+        """Create the error.
+
+        Args:
+            message: Docker's error message.
+            path: The path of the refused value in the file.
+            hint: A suggested fix, which `simswarm check` shows.
+            key: True if the error is about the key at `path`, not its value.
+        """
         super().__init__(message)
         self.path, self.hint, self.is_key = path, hint, key
         self.file = 0
         """The index of the file, if there are several."""
-        self.remarks: tuple[Remark, ...] = ()
-        """Lines that the client has printed before."""
+        self.remarks: tuple[StackWarning, ...] = ()
+        """The warnings that the client printed before this error."""
         self.others: tuple[StackRefusal, ...] = ()
         """Further errors in the file, which docker's client doesn't mention."""
 
@@ -82,7 +90,7 @@ class UpdateConfig(Value, frozen=True):
 
 
 class GenericResource(Value, frozen=True):
-    """A countable resource: `discrete_resource_spec` of a reservation."""
+    """A countable generic resource that a task reserves (`discrete_resource_spec`)."""
 
     kind: str = ""
     value: int = 0
@@ -92,11 +100,11 @@ class Resources(Value, frozen=True):
     """Limits or reservations of a task."""
 
     cpus: str = ""
-    """As written: the conversion refuses values that aren't numbers."""
+    """The number of CPUs as written in the file. It is validated during conversion."""
     memory: int = 0
     pids: int = 0
     generic_resources: tuple[GenericResource | None, ...] = ()
-    """None: an entry without `discrete_resource_spec`."""
+    """The generic resources; an entry without `discrete_resource_spec` is None."""
 
 
 class DeployResources(Value, frozen=True):
@@ -107,7 +115,7 @@ class DeployResources(Value, frozen=True):
 
 
 class RestartPolicy(Value, frozen=True):
-    """The rules for replacing ended tasks."""
+    """The `deploy.restart_policy` of a service, which controls when tasks are restarted."""
 
     condition: str = ""
     delay: int | None = None
@@ -116,16 +124,16 @@ class RestartPolicy(Value, frozen=True):
 
 
 class Placement(Value, frozen=True):
-    """The nodes on which tasks may run."""
+    """The placement constraints and preferences of a service."""
 
     constraints: tuple[str, ...] = ()
     preferences: tuple[str, ...] = ()
-    """The value of `spread` in each of them."""
+    """The `spread` value of each placement preference."""
     max_replicas_per_node: int = 0
 
 
 class DeployConfig(Value, frozen=True):
-    """Swarm's settings of a service."""
+    """The `deploy` section of a service."""
 
     mode: str = ""
     replicas: int | None = None
@@ -163,30 +171,30 @@ class VolumeBind(Value, frozen=True):
 
 
 class VolumeVolume(Value, frozen=True):
-    """Options of a volume's mount."""
+    """Options of a volume mount."""
 
     nocopy: bool = False
     subpath: str = ""
 
 
 class VolumeTmpfs(Value, frozen=True):
-    """Options of a file system in memory."""
+    """Options of a tmpfs mount."""
 
     size: int = 0
 
 
 class VolumeImage(Value, frozen=True):
-    """Options of an image's mount."""
+    """Options of an image mount."""
 
     subpath: str = ""
 
 
 class VolumeCluster(Value, frozen=True):
-    """Options of a cluster volume's mount: there are none yet."""
+    """Options of a cluster volume mount. Docker defines none so far."""
 
 
 class ServiceVolumeConfig(Value, frozen=True):
-    """A mount of a service. An empty mapping of options is not the same as none: `volume: {}`."""
+    """An entry in a service's `volumes`. Empty options (`volume: {}`) differ from unset ones."""
 
     type: str = ""
     source: str = ""
@@ -219,7 +227,7 @@ class CredentialSpec(Value, frozen=True):
 
 
 class Ulimit(Value, frozen=True):
-    """A limit of a container: `single`, or `soft` and `hard`."""
+    """A container ulimit: either a `single` value, or a `soft` and a `hard` limit."""
 
     single: int = 0
     soft: int = 0
@@ -227,7 +235,7 @@ class Ulimit(Value, frozen=True):
 
 
 class ServiceConfig(Value, frozen=True):
-    """One service."""
+    """A service definition in a stack file."""
 
     name: str
     image: str = ""
@@ -241,9 +249,9 @@ class ServiceConfig(Value, frozen=True):
     dns_search: tuple[str, ...] | None = None
     entrypoint: tuple[str, ...] = ()
     environment: Environment = ()
-    """With the variables of `env_file`."""
+    """The environment variables, including those from `env_file`."""
     extra_hosts: tuple[str, ...] = ()
-    """`name:address`"""
+    """Additional `/etc/hosts` entries, each as `name:address`."""
     healthcheck: HealthCheck | None = None
     hostname: str = ""
     init: bool | None = None
@@ -269,7 +277,7 @@ class ServiceConfig(Value, frozen=True):
 
 
 class Ipam(Value, frozen=True):
-    """The address plan of a network."""
+    """The IP address management (IPAM) settings of a network."""
 
     driver: str = ""
     subnets: tuple[str, ...] = ()
@@ -277,7 +285,7 @@ class Ipam(Value, frozen=True):
 
 
 class NetworkConfig(Value, frozen=True):
-    """A network that the file declares. `name` is set if it gets no prefix."""
+    """A top-level network. If `name` is set, it is used without the stack's prefix."""
 
     name: str = ""
     driver: str = ""
@@ -290,7 +298,7 @@ class NetworkConfig(Value, frozen=True):
 
 
 class VolumeConfig(Value, frozen=True):
-    """A volume that the file declares. `name` is set if it gets no prefix."""
+    """A top-level volume. If `name` is set, it is used without the stack's prefix."""
 
     name: str = ""
     driver: str = ""
@@ -300,7 +308,7 @@ class VolumeConfig(Value, frozen=True):
 
 
 class FileObjectConfig(Value, frozen=True):
-    """A secret or config that the file declares. `name` is set if it gets no prefix."""
+    """A top-level secret or config. If `name` is set, it is used without the stack's prefix."""
 
     name: str = ""
     file: str = ""
@@ -312,25 +320,28 @@ class FileObjectConfig(Value, frozen=True):
     data: bytes = b""
     """The content of the file."""
     unreadable: str = ""
-    """The reason if the file can't be read; docker reports it when it creates the object."""
+    """The error from reading the file, if any. Docker reports it when creating the object."""
 
 
 class Config(Value, frozen=True):
-    """A stack file, or several that were merged."""
+    """A parsed stack file, or the result of merging several stack files."""
 
     client: str
     """The version of the docker client."""
     services: tuple[ServiceConfig, ...] = ()
-    """In the order of the file."""
+    """The services, in file order; sorted by name if several files were merged."""
     networks: tuple[tuple[str, NetworkConfig], ...] = ()
     volumes: tuple[tuple[str, VolumeConfig], ...] = ()
     secrets: tuple[tuple[str, FileObjectConfig], ...] = ()
     configs: tuple[tuple[str, FileObjectConfig], ...] = ()
-    remarks: tuple[Remark, ...] = ()
-    """Lines that the client prints before it deploys the stack."""
+    remarks: tuple[StackWarning, ...] = ()
+    """The warnings that the client prints before it deploys the stack."""
     version: str = ""
     extensions: IgnoredKeys = ()
 
     def is_copy(self, stack: str | None) -> bool:
-        """True if it is deployed as the copy of a swarm (`copies.py`), which needs no name."""
+        """Return True if the file is an export of a running swarm, and `stack` is None.
+
+        Exported files are marked with `x-copy: true`; see `copies.py`.
+        """
         return stack is None and dict(self.extensions).get(COPY_KEY) is True

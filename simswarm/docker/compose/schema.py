@@ -1,11 +1,11 @@
-"""The keys and types that each version of the Compose file format allows, from 3.0 to 3.13.
+"""Validates stack files against the Compose file schemas, versions 3.0 to 3.13.
 
-Each schema says since which 3.N it holds, and what held before. Refusals have docker's words:
-`services.web.tty must be a boolean`.
+Each `Schema` records the version 3.N that introduced it, and the schema that applied before. Errors
+use Docker's messages, such as `services.web.tty must be a boolean`.
 
-Of several errors, docker's client names the one that is deepest in the file. Where a value may have
-several forms, it blames the form that fits best; so the validation scores the fit like docker's
-library does.
+If there are several errors, the Docker CLI reports the most deeply nested one. For a value with
+alternative forms (`oneOf`), it reports the errors of the closest match, so this module scores
+matches in the same way as Docker's validation library.
 
 Source: docker/cli cli/compose/schema (the schemas, and schema.go for the choice of the error);
 xeipuuv/gojsonschema validation.go for the order of errors and the scores.
@@ -22,389 +22,427 @@ from typing import Any, NamedTuple, Optional
 from simswarm.docker.compose.client import Client
 from simswarm.docker.compose.model import Path, StackRefusal
 from simswarm.docker.compose.ports import parse_ports
-from simswarm.docker.compose.yaml import OddMapping, text_of
+from simswarm.docker.compose.yaml import NonStringKeyMapping, format_go_value
 from simswarm.docker.flags import BadValue
-from simswarm.docker.values import duration
+from simswarm.docker.values import parse_duration
 from simswarm.files.problems import did_you_mean
 
 ALWAYS, NEVER = 0, 99
-_CALLED = {"object": "mapping", "array": "list"}
+_TYPE_NAMES = {"object": "mapping", "array": "list"}
 _HINTS = {
-    "cpus": "processors are limited by deploy.resources.limits.cpus",
-    "name": "the stack's name is given to 'docker stack deploy'",
-    "scale": "the number of tasks is deploy.replicas",
+    "cpus": "limit CPUs with deploy.resources.limits.cpus",
+    "name": "pass the stack's name to 'docker stack deploy' instead",
+    "scale": "set the number of tasks with deploy.replicas",
 }
 
 
 class Schema(NamedTuple):
-    """The form of a value."""
+    """The schema of a value in a stack file: a small subset of JSON Schema."""
 
     types: tuple[str, ...] = ()
-    """JSON types; none: any."""
+    """The allowed JSON types. If empty, any type is allowed."""
     keys: Mapping[str, Schema] = {}
     names: tuple[str, Schema] | None = None
-    """The pattern of further keys, and the form of their values."""
+    """A pattern for user-defined keys, and the schema of their values."""
     is_open: bool = True
-    """True: other keys are allowed, too."""
-    notes_since: int = NEVER
-    """Keys that begin with `x-` are allowed since this version."""
-    needs: tuple[str, ...] = ()
-    """Keys that must be there."""
-    items: Optional[Schema] = None  # noqa: UP045 - a name in quotes knows no `|`
-    is_set: bool = False
-    """True: items may not be repeated."""
+    """True if keys that are not listed are allowed."""
+    extensions_since: int = NEVER
+    """The first version that allows extension keys (`x-…`)."""
+    required: tuple[str, ...] = ()
+    """The required keys."""
+    items: Optional[Schema] = None  # noqa: UP045 - a forward reference doesn't support `|`
+    has_unique_items: bool = False
+    """True if the items of a list must be unique."""
     one_of: tuple[Schema, ...] = ()
-    words: tuple[str, ...] = ()
+    enum: tuple[str, ...] = ()
     format: str = ""
     minimum: int | None = None
     since: int = ALWAYS
     before: Optional[Schema] = None  # noqa: UP045
-    """The form in versions before `since`; None: the key was unknown."""
+    """The schema in versions before `since`, or None if the key did not exist."""
 
-    def at(self, version: int) -> Optional[Schema]:  # noqa: UP045
-        """Return what holds in version 3.N."""
+    def for_version(self, version: int) -> Optional[Schema]:  # noqa: UP045
+        """Return the schema in version 3.`version`, or None if the key does not exist there."""
         if version >= self.since:
             return self
-        return None if self.before is None else self.before.at(version)
+        return None if self.before is None else self.before.for_version(version)
 
 
-def _since(version: int, schema: Schema, before: Schema | None = None) -> Schema:
+def _with_minimum_version(version: int, schema: Schema, before: Schema | None = None) -> Schema:
     return schema._replace(since=version, before=before)
 
 
-def _mapping(keys: Mapping[str, Schema], **more: Any) -> Schema:
-    """Return a mapping that allows these keys only."""
+def _make_mapping_schema(keys: Mapping[str, Schema], **more: Any) -> Schema:
+    """Return the schema of a mapping that, by default, allows only the given keys."""
     return Schema(("object",), keys, **{"is_open": False, **more})
 
 
-def _list(items: Schema, *, is_set: bool = False) -> Schema:
-    return Schema(("array",), items=items, is_set=is_set)
+def _make_list_schema(items: Schema, *, has_unique_items: bool = False) -> Schema:
+    return Schema(("array",), items=items, has_unique_items=has_unique_items)
 
 
-def _either(*forms: Schema) -> Schema:
+def _make_one_of_schema(*forms: Schema) -> Schema:
     return Schema(one_of=forms)
 
 
 # ── the format ───────────────────────────────────────────────────────────────────────────────
 
-_TEXT = Schema(("string",))
+_STRING = Schema(("string",))
 _INTEGER = Schema(("integer",))
 _NUMBER = Schema(("number",))
-_SWITCH = Schema(("boolean",))
-_SPAN = Schema(("string",), format="duration")
-_SPAN_SINCE_4 = _since(4, _SPAN, _TEXT)
+_BOOL = Schema(("boolean",))
+_DURATION = Schema(("string",), format="duration")
+_DURATION_SINCE_4 = _with_minimum_version(4, _DURATION, _STRING)
 _NAME, _ANY = r"^[a-zA-Z0-9._-]+\Z", r"."
 
-_TEXTS = _list(_TEXT, is_set=True)
-_TEXT_OR_TEXTS = _either(_TEXT, _TEXTS)
-_COMMAND = _either(_TEXT, _list(_TEXT))
-_PAIRS = _either(
-    _mapping({}, names=(_ANY, Schema(("string", "number", "null")))),
-    _TEXTS,
+_STRINGS = _make_list_schema(_STRING, has_unique_items=True)
+_STRING_OR_LIST = _make_one_of_schema(_STRING, _STRINGS)
+_COMMAND = _make_one_of_schema(_STRING, _make_list_schema(_STRING))
+_PAIRS = _make_one_of_schema(
+    _make_mapping_schema({}, names=(_ANY, Schema(("string", "number", "null")))),
+    _STRINGS,
 )
 _OPTIONS = Schema(("object",), names=(_ANY, Schema(("string", "number"))))
 
 _BUILD_KEYS = {
-    "context": _TEXT,
-    "dockerfile": _TEXT,
+    "context": _STRING,
+    "dockerfile": _STRING,
     "args": _PAIRS,
-    "labels": _since(3, _PAIRS),
-    "cache_from": _since(2, _TEXTS),
-    "network": _since(4, _TEXT),
-    "target": _since(4, _TEXT),
-    "shm_size": _since(5, Schema(("integer", "string"))),
-    "extra_hosts": _since(9, _PAIRS),
+    "labels": _with_minimum_version(3, _PAIRS),
+    "cache_from": _with_minimum_version(2, _STRINGS),
+    "network": _with_minimum_version(4, _STRING),
+    "target": _with_minimum_version(4, _STRING),
+    "shm_size": _with_minimum_version(5, Schema(("integer", "string"))),
+    "extra_hosts": _with_minimum_version(9, _PAIRS),
 }
-_BUILD = _since(
+_BUILD = _with_minimum_version(
     11,
-    _either(_TEXT, _mapping(_BUILD_KEYS, is_open=True)),
-    _either(_TEXT, _mapping(_BUILD_KEYS)),
+    _make_one_of_schema(_STRING, _make_mapping_schema(_BUILD_KEYS, is_open=True)),
+    _make_one_of_schema(_STRING, _make_mapping_schema(_BUILD_KEYS)),
 )
-_REFERENCES = _list(
-    _either(
-        _TEXT,
+_REFERENCES = _make_list_schema(
+    _make_one_of_schema(
+        _STRING,
         Schema(
             ("object",),
-            {"source": _TEXT, "target": _TEXT, "uid": _TEXT, "gid": _TEXT, "mode": _NUMBER},
+            {"source": _STRING, "target": _STRING, "uid": _STRING, "gid": _STRING, "mode": _NUMBER},
         ),
     )
 )
-_LONG_PORT = {"mode": _TEXT, "target": _INTEGER, "published": _INTEGER, "protocol": _TEXT}
-_PORTS = _since(
+_LONG_PORT = {"mode": _STRING, "target": _INTEGER, "published": _INTEGER, "protocol": _STRING}
+_PORTS = _with_minimum_version(
     2,
-    _list(
-        _either(
+    _make_list_schema(
+        _make_one_of_schema(
             Schema(("number",), format="ports"),
             Schema(("string",), format="ports"),
-            _mapping(_LONG_PORT),
+            _make_mapping_schema(_LONG_PORT),
         ),
-        is_set=True,
+        has_unique_items=True,
     ),
-    _list(Schema(("string", "number"), format="ports"), is_set=True),
+    _make_list_schema(Schema(("string", "number"), format="ports"), has_unique_items=True),
 )
-_VOLUMES = _since(
+_VOLUMES = _with_minimum_version(
     2,
-    _list(
-        _either(
-            _TEXT,
-            _mapping(
+    _make_list_schema(
+        _make_one_of_schema(
+            _STRING,
+            _make_mapping_schema(
                 {
-                    "type": _TEXT,
-                    "source": _TEXT,
-                    "target": _TEXT,
-                    "read_only": _SWITCH,
-                    "consistency": _TEXT,
-                    "bind": Schema(("object",), {"propagation": _TEXT}),
-                    "volume": Schema(("object",), {"nocopy": _SWITCH}),
-                    "tmpfs": _since(
+                    "type": _STRING,
+                    "source": _STRING,
+                    "target": _STRING,
+                    "read_only": _BOOL,
+                    "consistency": _STRING,
+                    "bind": Schema(("object",), {"propagation": _STRING}),
+                    "volume": Schema(("object",), {"nocopy": _BOOL}),
+                    "tmpfs": _with_minimum_version(
                         6, Schema(("object",), {"size": Schema(("integer",), minimum=0)})
                     ),
                 },
-                needs=("type",),
+                required=("type",),
             ),
         )
     ),
-    _TEXTS,
+    _STRINGS,
 )
-_NETWORK_USE = _mapping(
+_NETWORK_USE = _make_mapping_schema(
     {
-        "aliases": _TEXTS,
-        "driver_opts": _since(13, _OPTIONS),
-        "ipv4_address": _TEXT,
-        "ipv6_address": _TEXT,
+        "aliases": _STRINGS,
+        "driver_opts": _with_minimum_version(13, _OPTIONS),
+        "ipv4_address": _STRING,
+        "ipv6_address": _STRING,
     }
 )
-_ULIMIT = _either(_INTEGER, _mapping({"hard": _INTEGER, "soft": _INTEGER}, needs=("soft", "hard")))
-_UPDATE = _mapping(
+_ULIMIT = _make_one_of_schema(
+    _INTEGER, _make_mapping_schema({"hard": _INTEGER, "soft": _INTEGER}, required=("soft", "hard"))
+)
+_UPDATE = _make_mapping_schema(
     {
         "parallelism": _INTEGER,
-        "delay": _SPAN,
-        "failure_action": _TEXT,
-        "monitor": _SPAN,
+        "delay": _DURATION,
+        "failure_action": _STRING,
+        "monitor": _DURATION,
         "max_failure_ratio": _NUMBER,
-        "order": _since(4, Schema(("string",), words=("start-first", "stop-first"))),
+        "order": _with_minimum_version(4, Schema(("string",), enum=("start-first", "stop-first"))),
     }
 )
-_GENERIC = _list(
-    _mapping({"discrete_resource_spec": _mapping({"kind": _TEXT, "value": _NUMBER})}),
+_GENERIC = _make_list_schema(
+    _make_mapping_schema(
+        {"discrete_resource_spec": _make_mapping_schema({"kind": _STRING, "value": _NUMBER})}
+    ),
 )
 _DEPLOY = Schema(
     ("object", "null"),
     {
-        "mode": _TEXT,
-        "endpoint_mode": _since(2, _TEXT),
+        "mode": _STRING,
+        "endpoint_mode": _with_minimum_version(2, _STRING),
         "replicas": _INTEGER,
         "labels": _PAIRS,
-        "rollback_config": _since(7, _UPDATE),
+        "rollback_config": _with_minimum_version(7, _UPDATE),
         "update_config": _UPDATE,
-        "resources": _mapping(
+        "resources": _make_mapping_schema(
             {
-                "limits": _mapping({"cpus": _TEXT, "memory": _TEXT, "pids": _since(9, _INTEGER)}),
-                "reservations": _mapping(
-                    {"cpus": _TEXT, "memory": _TEXT, "generic_resources": _since(5, _GENERIC)}
+                "limits": _make_mapping_schema(
+                    {"cpus": _STRING, "memory": _STRING, "pids": _with_minimum_version(9, _INTEGER)}
+                ),
+                "reservations": _make_mapping_schema(
+                    {
+                        "cpus": _STRING,
+                        "memory": _STRING,
+                        "generic_resources": _with_minimum_version(5, _GENERIC),
+                    }
                 ),
             }
         ),
-        "restart_policy": _mapping(
-            {"condition": _TEXT, "delay": _SPAN, "max_attempts": _INTEGER, "window": _SPAN}
-        ),
-        "placement": _mapping(
+        "restart_policy": _make_mapping_schema(
             {
-                "constraints": _list(_TEXT),
-                "preferences": _since(3, _list(_mapping({"spread": _TEXT}))),
-                "max_replicas_per_node": _since(8, _INTEGER),
+                "condition": _STRING,
+                "delay": _DURATION,
+                "max_attempts": _INTEGER,
+                "window": _DURATION,
+            }
+        ),
+        "placement": _make_mapping_schema(
+            {
+                "constraints": _make_list_schema(_STRING),
+                "preferences": _with_minimum_version(
+                    3, _make_list_schema(_make_mapping_schema({"spread": _STRING}))
+                ),
+                "max_replicas_per_node": _with_minimum_version(8, _INTEGER),
             }
         ),
     },
     is_open=False,
 )
-_HEALTHCHECK = _mapping(
+_HEALTHCHECK = _make_mapping_schema(
     {
-        "disable": _SWITCH,
-        "interval": _SPAN_SINCE_4,
+        "disable": _BOOL,
+        "interval": _DURATION_SINCE_4,
         "retries": _NUMBER,
         "test": _COMMAND,
-        "timeout": _SPAN_SINCE_4,
-        "start_period": _since(4, _SPAN),
-        "start_interval": _since(12, _SPAN),
+        "timeout": _DURATION_SINCE_4,
+        "start_period": _with_minimum_version(4, _DURATION),
+        "start_interval": _with_minimum_version(12, _DURATION),
     }
 )
-_SERVICE = _mapping(
+_SERVICE = _make_mapping_schema(
     {
         "deploy": _DEPLOY,
         "build": _BUILD,
-        **dict.fromkeys(("cap_add", "cap_drop", "devices", "external_links"), _TEXTS),
-        **dict.fromkeys(("links", "security_opt", "depends_on"), _TEXTS),
-        "cgroupns_mode": _since(9, _TEXT),
-        **dict.fromkeys(("cgroup_parent", "container_name", "domainname", "hostname"), _TEXT),
-        **dict.fromkeys(("image", "ipc", "mac_address", "network_mode", "restart"), _TEXT),
-        **dict.fromkeys(("stop_signal", "user", "userns_mode", "working_dir"), _TEXT),
+        **dict.fromkeys(("cap_add", "cap_drop", "devices", "external_links"), _STRINGS),
+        **dict.fromkeys(("links", "security_opt", "depends_on"), _STRINGS),
+        "cgroupns_mode": _with_minimum_version(9, _STRING),
+        **dict.fromkeys(("cgroup_parent", "container_name", "domainname", "hostname"), _STRING),
+        **dict.fromkeys(("image", "ipc", "mac_address", "network_mode", "restart"), _STRING),
+        **dict.fromkeys(("stop_signal", "user", "userns_mode", "working_dir"), _STRING),
         **dict.fromkeys(("command", "entrypoint"), _COMMAND),
-        "configs": _since(3, _REFERENCES),
-        "credential_spec": _since(
-            3, _mapping({"config": _since(8, _TEXT), "file": _TEXT, "registry": _TEXT})
+        "configs": _with_minimum_version(3, _REFERENCES),
+        "credential_spec": _with_minimum_version(
+            3,
+            _make_mapping_schema(
+                {"config": _with_minimum_version(8, _STRING), "file": _STRING, "registry": _STRING}
+            ),
         ),
-        **dict.fromkeys(("dns", "dns_search", "env_file", "tmpfs"), _TEXT_OR_TEXTS),
+        **dict.fromkeys(("dns", "dns_search", "env_file", "tmpfs"), _STRING_OR_LIST),
         **dict.fromkeys(("environment", "extra_hosts", "labels", "sysctls"), _PAIRS),
-        "expose": _list(Schema(("string", "number")), is_set=True),
+        "expose": _make_list_schema(Schema(("string", "number")), has_unique_items=True),
         "healthcheck": _HEALTHCHECK,
-        "init": _since(7, _SWITCH),
-        "isolation": _since(5, _TEXT),
-        "logging": _mapping(
+        "init": _with_minimum_version(7, _BOOL),
+        "isolation": _with_minimum_version(5, _STRING),
+        "logging": _make_mapping_schema(
             {
-                "driver": _TEXT,
+                "driver": _STRING,
                 "options": Schema(("object",), names=(_ANY, Schema(("string", "number", "null")))),
             }
         ),
-        "networks": _either(
-            _TEXTS, _mapping({}, names=(_NAME, _either(_NETWORK_USE, Schema(("null",)))))
+        "networks": _make_one_of_schema(
+            _STRINGS,
+            _make_mapping_schema(
+                {}, names=(_NAME, _make_one_of_schema(_NETWORK_USE, Schema(("null",))))
+            ),
         ),
-        "oom_score_adj": _since(13, _INTEGER),
+        "oom_score_adj": _with_minimum_version(13, _INTEGER),
         "pid": Schema(("string", "null")),
         "ports": _PORTS,
-        **dict.fromkeys(("privileged", "read_only", "stdin_open", "tty"), _SWITCH),
-        "secrets": _since(1, _REFERENCES),
+        **dict.fromkeys(("privileged", "read_only", "stdin_open", "tty"), _BOOL),
+        "secrets": _with_minimum_version(1, _REFERENCES),
         "shm_size": Schema(("number", "string")),
-        "stop_grace_period": _SPAN,
+        "stop_grace_period": _DURATION,
         "ulimits": Schema(("object",), names=(r"^[a-z]+\Z", _ULIMIT)),
         "volumes": _VOLUMES,
     },
-    notes_since=7,
+    extensions_since=7,
 )
-_EXTERNAL = Schema(("boolean", "object"), {"name": _TEXT}, is_open=False)
-_OPEN_EXTERNAL = Schema(("boolean", "object"), {"name": _TEXT})
+_EXTERNAL = Schema(("boolean", "object"), {"name": _STRING}, is_open=False)
+_OPEN_EXTERNAL = Schema(("boolean", "object"), {"name": _STRING})
 _NETWORK = Schema(
     ("object", "null"),
     {
-        "name": _since(5, _TEXT),
-        "driver": _TEXT,
+        "name": _with_minimum_version(5, _STRING),
+        "driver": _STRING,
         "driver_opts": _OPTIONS,
-        "ipam": _mapping({"driver": _TEXT, "config": _list(_mapping({"subnet": _TEXT}))}),
+        "ipam": _make_mapping_schema(
+            {
+                "driver": _STRING,
+                "config": _make_list_schema(_make_mapping_schema({"subnet": _STRING})),
+            }
+        ),
         "external": _EXTERNAL,
-        "internal": _SWITCH,
-        "attachable": _since(2, _SWITCH),
+        "internal": _BOOL,
+        "attachable": _with_minimum_version(2, _BOOL),
         "labels": _PAIRS,
     },
     is_open=False,
-    notes_since=7,
+    extensions_since=7,
 )
 _VOLUME = Schema(
     ("object", "null"),
     {
-        "name": _since(4, _TEXT),
-        "driver": _TEXT,
+        "name": _with_minimum_version(4, _STRING),
+        "driver": _STRING,
         "driver_opts": _OPTIONS,
         "external": _EXTERNAL,
         "labels": _PAIRS,
     },
     is_open=False,
-    notes_since=7,
+    extensions_since=7,
 )
 _FILE_KEYS = {
-    "name": _since(5, _TEXT),
-    "file": _TEXT,
+    "name": _with_minimum_version(5, _STRING),
+    "file": _STRING,
     "external": _OPEN_EXTERNAL,
     "labels": _PAIRS,
-    "template_driver": _since(8, _TEXT),
+    "template_driver": _with_minimum_version(8, _STRING),
 }
-_CONFIG = _mapping(_FILE_KEYS, notes_since=7)
-_SECRET = _mapping(
-    {**_FILE_KEYS, "driver": _since(8, _TEXT), "driver_opts": _since(8, _OPTIONS)}, notes_since=7
+_CONFIG = _make_mapping_schema(_FILE_KEYS, extensions_since=7)
+_SECRET = _make_mapping_schema(
+    {
+        **_FILE_KEYS,
+        "driver": _with_minimum_version(8, _STRING),
+        "driver_opts": _with_minimum_version(8, _OPTIONS),
+    },
+    extensions_since=7,
 )
 _ROOT_KEYS = {
-    "version": _TEXT,
-    "services": _mapping({}, names=(_NAME, _SERVICE)),
+    "version": _STRING,
+    "services": _make_mapping_schema({}, names=(_NAME, _SERVICE)),
     "networks": Schema(("object",), names=(_NAME, _NETWORK)),
-    "volumes": _mapping({}, names=(_NAME, _VOLUME)),
-    "secrets": _since(1, _mapping({}, names=(_NAME, _SECRET))),
-    "configs": _since(3, _mapping({}, names=(_NAME, _CONFIG))),
+    "volumes": _make_mapping_schema({}, names=(_NAME, _VOLUME)),
+    "secrets": _with_minimum_version(1, _make_mapping_schema({}, names=(_NAME, _SECRET))),
+    "configs": _with_minimum_version(3, _make_mapping_schema({}, names=(_NAME, _CONFIG))),
 }
-FILE = _since(
+FILE = _with_minimum_version(
     10,
-    _mapping(_ROOT_KEYS, notes_since=4),
-    _mapping(_ROOT_KEYS, notes_since=4, needs=("version",)),
+    _make_mapping_schema(_ROOT_KEYS, extensions_since=4),
+    _make_mapping_schema(_ROOT_KEYS, extensions_since=4, required=("version",)),
 )
-"""A whole stack file."""
+"""The schema of an entire stack file."""
 
 
 # ── validation ───────────────────────────────────────────────────────────────────────────────
 
 
-class Error(NamedTuple):
-    """A value that doesn't fit."""
+class SchemaViolation(NamedTuple):
+    """A schema violation in a stack file."""
 
     path: Path
-    words: str
+    message: str
     hint: str = ""
     is_type: bool = False
     is_choice: bool = False
-    """No form of several fits; the errors of the best one follow."""
+    """True for a failed `oneOf`; the errors of the closest alternative follow this error."""
     key: str = ""
-    """The key that isn't allowed at this place."""
+    """The key that is not allowed at `path`, if that is the error."""
 
     @property
     def field(self) -> str:
-        """Return the place as docker names it."""
+        """The path as Docker's messages print it, such as `services.web.tty`."""
         return ".".join(map(str, self.path)) or "(root)"
 
     @property
     def depth(self) -> int:
-        """Return docker's measure of how specific the error is."""
+        """The nesting depth of the path, which Docker uses to rank errors."""
         return self.field.count(".")
 
 
-class _Result:
-    """The errors of a value, and how well it fits: each check counts 1, each error -2."""
+class _ValidationResult:
+    """The schema violations of a value, and a score for how closely it matches the schema.
+
+    The score increases by 1 for each check, and decreases by 2 for each violation.
+    """
 
     def __init__(self) -> None:
-        self.errors: list[Error] = []
+        self.errors: list[SchemaViolation] = []
         self.score = 0
 
-    def refuse(self, error: Error) -> None:
+    def add_error(self, error: SchemaViolation) -> None:
         self.errors.append(error)
         self.score -= 2
 
-    def merge(self, other: _Result) -> None:
+    def merge(self, other: _ValidationResult) -> None:
         self.errors += other.errors
         self.score += other.score
 
 
 def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterator[StackRefusal]:
-    """Return every refusal of a file, docker's own first.
+    """Yield a refusal for each schema violation, beginning with the one that Docker reports.
 
     Raises:
-        StackRefusal: the client doesn't know the version, or the content isn't JSON.
+        StackRefusal: The client does not support the version, or the content is not valid JSON.
     """
     number = re.fullmatch(r"3\.([0-9]|1[0-9])", version)
     if number is None or int(number[1]) > client.newest_schema:
-        hint = f"say version: '3.{min(client.newest_schema, 8)}'"
+        hint = f"use version: '3.{min(client.newest_schema, 8)}'"
         raise StackRefusal(f"unsupported Compose file version: {version}", ("version",), hint)
-    _refuse_what_is_not_json(content, ())
-    errors = _check(FILE, content, (), int(number[1]), client).errors
+    _check_json_compatible(content, ())
+    errors = _validate_value(FILE, content, (), int(number[1]), client).errors
     while errors:
-        blamed = _most_specific(errors)
+        blamed = _find_most_specific_error(errors)
         path, key = errors[blamed].path, errors[blamed].key
         where = (*path, key) if key else path
-        said = _said(errors, blamed)
-        yield StackRefusal(f"{errors[blamed].field} {said.words}", where, said.hint, key=bool(key))
-        errors = [one for one in errors if not _is_same(one, errors[blamed])]
+        reported = _find_reported_error(errors, blamed)
+        yield StackRefusal(
+            f"{errors[blamed].field} {reported.message}", where, reported.hint, key=bool(key)
+        )
+        errors = [error for error in errors if not _is_error_covered_by(error, errors[blamed])]
 
 
-def _refuse_what_is_not_json(value: Any, path: Path) -> None:
+def _check_json_compatible(value: Any, path: Path) -> None:
     if isinstance(value, float) and not math.isfinite(value):
-        raise StackRefusal(f"json: unsupported value: {text_of(value)}", path)
-    if isinstance(value, OddMapping):
-        hint = "write keys in quotes"
+        raise StackRefusal(f"json: unsupported value: {format_go_value(value)}", path)
+    if isinstance(value, NonStringKeyMapping):
+        hint = "put mapping keys in quotes"
         raise StackRefusal("json: unsupported type: map[interface {}]interface {}", path, hint)
     if isinstance(value, dict):
-        for key, one in value.items():
-            _refuse_what_is_not_json(one, (*path, key))
+        for key, item in value.items():
+            _check_json_compatible(item, (*path, key))
     elif isinstance(value, list):
-        for index, one in enumerate(value):
-            _refuse_what_is_not_json(one, (*path, index))
+        for index, item in enumerate(value):
+            _check_json_compatible(item, (*path, index))
 
 
-def _most_specific(errors: list[Error]) -> int:
+def _find_most_specific_error(errors: list[SchemaViolation]) -> int:
     best = 0
     for index, error in enumerate(errors):
         if error.depth > errors[best].depth or (
@@ -414,152 +452,184 @@ def _most_specific(errors: list[Error]) -> int:
     return best
 
 
-def _said(errors: list[Error], blamed: int) -> Error:
-    """Return the error that has the words: of a choice, the next one."""
-    is_choice = errors[blamed].is_choice and blamed + 1 < len(errors)
-    return errors[blamed + 1] if is_choice else errors[blamed]
+def _find_reported_error(errors: list[SchemaViolation], primary_index: int) -> SchemaViolation:
+    """Return the schema violation to report, which is normally `errors[primary_index]`.
+
+    If that is a failed `oneOf`, the next violation is more specific and is returned instead.
+    """
+    is_choice = errors[primary_index].is_choice and primary_index + 1 < len(errors)
+    return errors[primary_index + 1] if is_choice else errors[primary_index]
 
 
-def _is_same(one: Error, blamed: Error) -> bool:
-    """Return True if an error is within the place that was blamed, or comes from it."""
-    inner, outer = one.path, blamed.path
-    if one.is_choice and len(inner) < len(outer):
+def _is_error_covered_by(error: SchemaViolation, primary_error: SchemaViolation) -> bool:
+    """Return True if `error` is nested in the path of `primary_error`, or is caused by it."""
+    inner, outer = error.path, primary_error.path
+    if error.is_choice and len(inner) < len(outer):
         inner, outer = outer, inner
-    return inner[: len(outer)] == outer and (one.key == blamed.key or not one.key)
+    return inner[: len(outer)] == outer and (error.key == primary_error.key or not error.key)
 
 
-def _type(value: Any) -> str:
+def _get_json_type(value: Any) -> str:
     if value is None:
         return "null"
     if isinstance(value, bool):
         return "boolean"
     if isinstance(value, int | float):
         return "integer" if value == int(value) else "number"
-    return "string" if isinstance(value, str) else "array" if isinstance(value, list) else "object"
+    if isinstance(value, str):
+        return "string"
+    return "array" if isinstance(value, list) else "object"
 
 
-def _check(schema: Schema, value: Any, path: Path, version: int, client: Client) -> _Result:
-    found, kind = _Result(), _type(value)
-    now = schema.at(version) or schema
-    if now.types and kind not in now.types and not (kind == "integer" and "number" in now.types):
-        found.refuse(Error(path, _type_words(now.types), _type_hint(now, value), is_type=True))
-        return found
-    found.score += 3
-    if now.one_of:
-        _choose(found, now.one_of, value, path, version, client)
+def _validate_value(
+    schema: Schema, value: Any, path: Path, version: int, client: Client
+) -> _ValidationResult:
+    result, kind = _ValidationResult(), _get_json_type(value)
+    effective = schema.for_version(version) or schema
+    if (
+        effective.types
+        and kind not in effective.types
+        and not (kind == "integer" and "number" in effective.types)
+    ):
+        result.add_error(
+            SchemaViolation(
+                path,
+                _format_type_error(effective.types),
+                _suggest_type_fix(effective, value),
+                is_type=True,
+            )
+        )
+        return result
+    result.score += 3
+    if effective.one_of:
+        _check_one_of_schema(result, effective.one_of, value, path, version, client)
     if isinstance(value, list):
-        _check_list(found, now, value, path, version, client)
+        _check_list(result, effective, value, path, version, client)
     elif isinstance(value, dict):
-        _check_mapping(found, now, value, path, version, client)
+        _check_mapping(result, effective, value, path, version, client)
     elif kind in ("string", "integer", "number"):
-        found.score += 1
-        _check_scalar(found, now, value, path, client)
-    return found
+        result.score += 1
+        _check_scalar(result, effective, value, path, client)
+    return result
 
 
-def _type_words(types: tuple[str, ...]) -> str:
-    *others, last = (_CALLED.get(one, one) for one in types)
+def _format_type_error(types: tuple[str, ...]) -> str:
+    *others, last = (_TYPE_NAMES.get(name, name) for name in types)
     return f"must be a {', '.join(others)} or {last}" if others else f"must be a {last}"
 
 
-def _type_hint(schema: Schema, value: Any) -> str:
+def _suggest_type_fix(schema: Schema, value: Any) -> str:
     if schema.format == "duration" and isinstance(value, int | float):
-        return f"write it with a unit: {text_of(value)}s"
+        return f"add a unit to the duration: {format_go_value(value)}s"
     if isinstance(value, int | float) and "string" in schema.types:
-        return f"write it in quotes: '{text_of(value)}'"
+        return f"put the value in quotes: '{format_go_value(value)}'"
     if "boolean" in schema.types and isinstance(value, str):
         return "write true or false, without quotes"
     is_number = isinstance(value, str) and re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", value)
-    return f"write it without quotes: {value}" if is_number else ""
+    return f"write the number without quotes: {value}" if is_number else ""
 
 
-def _choose(
-    found: _Result,
+def _check_one_of_schema(
+    result: _ValidationResult,
     forms: tuple[Schema, ...],
     value: Any,
     path: Path,
     version: int,
     client: Client,
 ) -> None:
-    tried = [_check(form, value, path, version, client) for form in forms]
-    fitting = sum(not one.errors for one in tried)
-    if fitting != 1:
-        words = "Must validate one and only one schema (oneOf)"
-        found.refuse(Error(path, words, is_choice=True))
-    if not fitting:
-        found.merge(max(tried, key=lambda one: one.score))
+    attempts = [_validate_value(form, value, path, version, client) for form in forms]
+    match_count = sum(not attempt.errors for attempt in attempts)
+    if match_count != 1:
+        message = "Must validate one and only one schema (oneOf)"
+        result.add_error(SchemaViolation(path, message, is_choice=True))
+    if not match_count:
+        result.merge(max(attempts, key=lambda attempt: attempt.score))
 
 
 def _check_list(
-    found: _Result, schema: Schema, value: list[Any], path: Path, version: int, client: Client
+    result: _ValidationResult,
+    schema: Schema,
+    value: list[Any],
+    path: Path,
+    version: int,
+    client: Client,
 ) -> None:
-    found.score += 1
+    result.score += 1
     if schema.items is not None:
-        for index, one in enumerate(value):
-            found.merge(_check(schema.items, one, (*path, index), version, client))
-    if schema.is_set:
-        seen: dict[str, int] = {}
-        for index, one in enumerate(value):
-            text = json.dumps(one, sort_keys=True, default=str)
-            if text in seen:
-                words = f"array items[{seen[text]},{index}] must be unique"
-                found.refuse(Error(path, words, f"{text} is here twice"))
-            seen[text] = index
+        for index, item in enumerate(value):
+            result.merge(_validate_value(schema.items, item, (*path, index), version, client))
+    if schema.has_unique_items:
+        index_by_json: dict[str, int] = {}
+        for index, item in enumerate(value):
+            text = json.dumps(item, sort_keys=True, default=str)
+            if text in index_by_json:
+                message = f"array items[{index_by_json[text]},{index}] must be unique"
+                result.add_error(SchemaViolation(path, message, f"{text} is listed twice"))
+            index_by_json[text] = index
 
 
 def _check_mapping(
-    found: _Result,
+    result: _ValidationResult,
     schema: Schema,
     value: dict[str, Any],
     path: Path,
     version: int,
     client: Client,
 ) -> None:
-    found.score += 1
-    for key in schema.needs:
+    result.score += 1
+    for key in schema.required:
         if key in value:
-            found.score += 1
+            result.score += 1
         else:
-            found.refuse(Error(path, f"{key} is required"))
-    known = {key: one for key, one in schema.keys.items() if one.at(version) is not None}
-    for key, one in value.items():
+            result.add_error(SchemaViolation(path, f"{key} is required"))
+    known = {
+        key: form for key, form in schema.keys.items() if form.for_version(version) is not None
+    }
+    for key, item in value.items():
         if schema.names is not None and re.search(schema.names[0], key):
-            found.merge(_check(schema.names[1], one, (*path, key), version, client))
-            found.score += 1
-        elif key.startswith("x-") and version >= schema.notes_since:
-            found.score += 1
+            result.merge(_validate_value(schema.names[1], item, (*path, key), version, client))
+            result.score += 1
+        elif key.startswith("x-") and version >= schema.extensions_since:
+            result.score += 1
         elif key not in known and not schema.is_open:
-            words = f"Additional property {key} is not allowed"
-            found.refuse(Error(path, words, _key_hint(schema, key, known), key=key))
+            message = f"Additional property {key} is not allowed"
+            result.add_error(
+                SchemaViolation(path, message, _suggest_key_fix(schema, key, known), key=key)
+            )
     for key, form in known.items():
         if key in value:
-            found.merge(_check(form, value[key], (*path, key), version, client))
+            result.merge(_validate_value(form, value[key], (*path, key), version, client))
 
 
-def _key_hint(schema: Schema, key: str, known: Mapping[str, Schema]) -> str:
+def _suggest_key_fix(schema: Schema, key: str, known: Mapping[str, Schema]) -> str:
     if key in schema.keys:
-        return f"it needs version '3.{schema.keys[key].since}' or later"
-    if key.startswith("x-") and schema.notes_since != NEVER:
-        return f"it needs version '3.{schema.notes_since}' or later"
+        return f"this key requires version '3.{schema.keys[key].since}' or later"
+    if key.startswith("x-") and schema.extensions_since != NEVER:
+        return f"this key requires version '3.{schema.extensions_since}' or later"
     return _HINTS.get(key, "") or did_you_mean(key, known)
 
 
-def _check_scalar(found: _Result, schema: Schema, value: Any, path: Path, client: Client) -> None:
-    if schema.words and value not in schema.words:
-        known = ", ".join(f'"{one}"' for one in schema.words)
-        field = Error(path, "").field
-        found.refuse(Error(path, f"{field} must be one of the following: {known}"))
+def _check_scalar(
+    result: _ValidationResult, schema: Schema, value: Any, path: Path, client: Client
+) -> None:
+    if schema.enum and value not in schema.enum:
+        known = ", ".join(f'"{word}"' for word in schema.enum)
+        field = SchemaViolation(path, "").field
+        result.add_error(SchemaViolation(path, f"{field} must be one of the following: {known}"))
     if schema.minimum is not None and value < schema.minimum:
-        found.refuse(Error(path, f"Must be greater than or equal to {schema.minimum}"))
-    if schema.format and not _has_format(schema.format, value, client):
-        hint = "such as 1m30s or 500ms" if schema.format == "duration" else "such as 8080:80"
-        found.refuse(Error(path, f"Does not match format '{schema.format}'", hint))
+        result.add_error(
+            SchemaViolation(path, f"Must be greater than or equal to {schema.minimum}")
+        )
+    if schema.format and not _matches_string_format(schema.format, value, client):
+        example = "1m30s or 500ms" if schema.format == "duration" else "8080:80"
+        hint = f"expected a value such as {example}"
+        result.add_error(SchemaViolation(path, f"Does not match format '{schema.format}'", hint))
 
 
-def _has_format(name: str, value: Any, client: Client) -> bool:
+def _matches_string_format(name: str, value: Any, client: Client) -> bool:
     try:
         if name == "duration":
-            duration(value)
+            parse_duration(value)
         elif not client.before_28:
             # a fraction is rounded here, and refused when the file is decoded
             parse_ports(f"{value:.0f}" if isinstance(value, float) else str(value))

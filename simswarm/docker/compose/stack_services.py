@@ -1,7 +1,9 @@
-"""Convert a service of a stack file to the spec that `docker stack deploy` sends.
+"""Converts a service in a stack file to the spec that `docker stack deploy` sends.
+
+Networks, secrets and configs are converted in `stacks.py`.
 
 Source: docker/cli cli/compose/convert/service.go, volume.go; moby daemon/cluster/convert
-(service.go, container.go). Not here: networks, secrets and configs themselves (`stacks.py`).
+(service.go, container.go).
 """
 
 from __future__ import annotations
@@ -12,19 +14,19 @@ from typing import TypeVar
 
 from simswarm.docker.capabilities import initial_capabilities
 from simswarm.docker.compose import model as compose
-from simswarm.docker.compose.copies import completed
+from simswarm.docker.compose.copies import apply_spec_patch
 from simswarm.docker.compose.model import Config, NetworkConfig, ServiceConfig
 from simswarm.docker.compose.stacks import (
     DEFAULT_NETWORK,
     IMAGE_LABEL,
     StackName,
-    network_keys,
-    scoped,
-    secret_or_config_references,
-    stack_labels,
+    add_stack_label,
+    add_stack_prefix,
+    build_secret_or_config_references,
+    get_network_keys,
 )
-from simswarm.docker.flags import BadValue, quoted
-from simswarm.docker.values import nano_cpus
+from simswarm.docker.flags import BadValue, go_quote
+from simswarm.docker.values import parse_nano_cpus
 from simswarm.swarm.base.engine import (
     ContainerOptions,
     CredentialSpec,
@@ -35,73 +37,81 @@ from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model import specs
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.secrets_configs import KINDS, Reference
-from simswarm.swarm.model.specs import stored_spec
+from simswarm.swarm.model.specs import normalize_service_spec
 from simswarm.swarm.model.versions import NEWEST, version
 from simswarm.swarm.model.volumes import CLUSTER, GROUP
 
 _NODE_NETWORKS = ("default", "bridge", "host", "none")
 _PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 _JOBS_SINCE = (23,)
-"""The first client whose stacks can have jobs. It also has other words for some errors."""
+"""The first Docker CLI version that supports job services in stack files.
 
-WordT = TypeVar("WordT", bound=IntEnum)
+That version also reworded some error messages.
+"""
+
+EnumT = TypeVar("EnumT", bound=IntEnum)
 
 
 def is_user_defined(network: str) -> bool:
-    """True unless a network's name means one that every node has."""
+    """Return True unless the network is predefined on every node, or is `container:NAME`."""
     return network not in _NODE_NETWORKS and not network.startswith("container:")
 
 
-class UnknownWord(compose.StackRefusal):
-    """The engine, not the client, refuses a word. It does so when the service is created."""
+class InvalidEnumValue(compose.StackRefusal):
+    """An invalid enum value that the client accepts, but the engine refuses on service creation."""
 
 
-def service_specs(config: Config) -> tuple[specs.ServiceSpec, ...]:
-    """Convert the services of a stack without a name. Names stand for the ids that only a swarm
-    can tell.
+def build_service_specs(config: Config) -> tuple[specs.ServiceSpec, ...]:
+    """Convert the services of an unnamed stack to specs, without contacting a swarm.
+
+    The names of secrets, configs and networks are used in place of their IDs.
 
     Raises:
-        StackRefusal: docker refuses a service.
+        StackRefusal: Docker would refuse a service.
     """
     converted = []
-    for one in config.services:
+    for service in config.services:
         secrets, configs = (
             tuple(
-                replace(wanted, id=wanted.name)
-                for wanted in secret_or_config_references(config, one, kind, None)
+                replace(reference, id=reference.name)
+                for reference in build_secret_or_config_references(config, service, kind, None)
             )
             for kind in KINDS
         )
-        converted.append(stored_spec(service_spec(config, one, None, secrets, configs), NEWEST))
+        converted.append(
+            normalize_service_spec(
+                build_service_spec(config, service, None, secrets, configs), NEWEST
+            )
+        )
     return tuple(converted)
 
 
-def service_spec(
+def build_service_spec(
     config: Config,
     service: ServiceConfig,
     stack: StackName,
     secrets: tuple[Reference, ...],
     configs: tuple[Reference, ...],
 ) -> specs.ServiceSpec:
-    """Convert a service; its networks are named, not yet identified.
+    """Convert a stack file's service to a spec that refers to networks by name, not by ID.
 
     Args:
-        config: The stack.
-        service: One of its services.
+        config: The stack file.
+        service: The service to convert.
         stack: The stack's name.
-        secrets: Its secrets, with their ids.
-        configs: Its configs, with their ids.
+        secrets: The service's secret references, with IDs.
+        configs: The service's config references, with IDs.
 
     Raises:
-        StackRefusal: docker refuses the service.
-        UnknownWord: only the engine will.
+        StackRefusal: The Docker CLI would refuse the service.
+        InvalidEnumValue: The CLI would accept the service, but the engine would refuse it.
     """
-    spec = _Service(config, service, stack).convert(secrets, configs)
-    return completed(spec, service) if config.is_copy(stack) else spec
+    spec = _ServiceConverter(config, service, stack).convert(secrets, configs)
+    return apply_spec_patch(spec, service) if config.is_copy(stack) else spec
 
 
-class _Service:
-    """Converts one service."""
+class _ServiceConverter:
+    """Converts one service of a stack file to a `ServiceSpec`."""
 
     def __init__(self, config: Config, service: ServiceConfig, stack: StackName) -> None:
         self._config, self._service, self._stack = config, service, stack
@@ -110,17 +120,23 @@ class _Service:
     def convert(
         self, secrets: tuple[Reference, ...], configs: tuple[Reference, ...]
     ) -> specs.ServiceSpec:
-        """Convert the parts in docker's order, which decides what is refused first."""
+        """Build the `ServiceSpec`.
+
+        The sections are converted in the same order as in Docker, so that the same error is
+        reported first.
+        """
         service, stack, deploy = self._service, self._stack, self._service.deploy
-        mode = self._mode()
-        mounts = tuple(self._mount(number, one) for number, one in enumerate(service.volumes))
-        limits = self._resources("limits", deploy.resources.limits)
-        reservations = self._resources("reservations", deploy.resources.reservations)
-        restart = self._restart()
-        health = self._health()
-        networks = tuple(sorted(self._networks(), key=lambda one: one.target))
-        credentials = self._credential_spec(configs)
-        self._check_words(restart)
+        mode = self._convert_mode()
+        mounts = tuple(
+            self._convert_mount(number, config) for number, config in enumerate(service.volumes)
+        )
+        limits = self._convert_resources("limits", deploy.resources.limits)
+        reservations = self._convert_resources("reservations", deploy.resources.reservations)
+        restart = self._select_restart_policy()
+        health = self._convert_health_check()
+        networks = tuple(sorted(self._convert_networks(), key=lambda reference: reference.target))
+        credentials = self._convert_credential_spec(configs)
+        self._check_enum_values(restart)
         logging = service.logging or compose.Logging()
         container = specs.ContainerSpec(
             image=service.image,
@@ -133,20 +149,20 @@ class _Service:
                 )
             ),
             hostname=service.hostname,
-            labels=stack_labels(stack, service.labels),
+            labels=add_stack_label(stack, service.labels),
             health=health,
             stop_grace=service.stop_grace_period,
             stop_signal=service.stop_signal,
             mounts=mounts,
             secrets=secrets,
-            configs=tuple(one for one in configs if one.file is not None),
-            options=self._options(credentials, logging),
+            configs=tuple(config for config in configs if config.file is not None),
+            options=self._build_container_options(credentials, logging),
         )
         task = specs.TaskSpec(
             container=container,
             reservations=reservations,
             limits=limits,
-            restart=None if restart is None else _restart_policy(restart),
+            restart=None if restart is None else _convert_restart_policy(restart),
             placement=specs.Placement(
                 deploy.placement.constraints,
                 deploy.placement.preferences,
@@ -155,54 +171,57 @@ class _Service:
             networks=networks,
             log_driver=logging.driver,
         )
-        own = stack_labels(stack, deploy.labels)
+        service_labels = add_stack_label(stack, deploy.labels)
         if stack is not None:
-            own = labels({**dict(own), IMAGE_LABEL: service.image})
+            service_labels = labels({**dict(service_labels), IMAGE_LABEL: service.image})
         return specs.ServiceSpec(
-            name=scoped(stack, service.name),
+            name=add_stack_prefix(stack, service.name),
             task=task,
             mode=mode,
-            labels=own,
-            update=_update_config(deploy.update_config),
-            rollback=_update_config(deploy.rollback_config),
-            endpoint=self._endpoint(),
+            labels=service_labels,
+            update=_convert_update_config(deploy.update_config),
+            rollback=_convert_update_config(deploy.rollback_config),
+            endpoint=self._build_endpoint_spec(),
         )
 
-    def _refusal(self, message: str, *below: str | int) -> compose.StackRefusal:
-        return compose.StackRefusal(message, ("services", self._service.name, *below))
+    def _build_refusal(self, message: str, *subpath: str | int) -> compose.StackRefusal:
+        return compose.StackRefusal(message, ("services", self._service.name, *subpath))
 
-    def _mode(self) -> specs.ServiceMode:
+    def _convert_mode(self) -> specs.ServiceMode:
         mode, replicas = self._service.deploy.mode, self._service.deploy.replicas
         has_jobs = not self._is_old
         if mode == "global" or (mode == "global-job" and has_jobs):
             if replicas is not None:
                 kinds = "replicated or replicated-job" if has_jobs else "replicated"
                 message = f"replicas can only be used with {kinds} mode"
-                raise self._refusal(message, "deploy", "replicas")
+                raise self._build_refusal(message, "deploy", "replicas")
             return specs.Global() if mode == "global" else specs.GlobalJob()
         count = 1 if replicas is None else replicas
         if mode == "replicated-job" and has_jobs:
             return specs.ReplicatedJob(count, count)
         if mode not in ("replicated", ""):
-            raise self._refusal(f"Unknown mode: {mode}", "deploy", "mode")
+            raise self._build_refusal(f"Unknown mode: {mode}", "deploy", "mode")
         return specs.Replicated(count)
 
-    def _resources(self, part: str, given: compose.Resources | None) -> specs.Resources:
-        if given is None:
+    def _convert_resources(self, part: str, resources: compose.Resources | None) -> specs.Resources:
+        if resources is None:
             return specs.Resources()
         try:
-            cpus = nano_cpus(given.cpus) if given.cpus else 0
+            cpus = parse_nano_cpus(resources.cpus) if resources.cpus else 0
         except BadValue as error:
-            raise self._refusal(str(error), "deploy", "resources", part, "cpus") from None
+            raise self._build_refusal(str(error), "deploy", "resources", part, "cpus") from None
         generic = tuple(
-            specs.GenericResource(one.kind, count=one.value)
-            for one in given.generic_resources
-            if one is not None
+            specs.GenericResource(resource.kind, count=resource.value)
+            for resource in resources.generic_resources
+            if resource is not None
         )
-        return specs.Resources(cpus, given.memory, generic)
+        return specs.Resources(cpus, resources.memory, generic)
 
-    def _restart(self) -> compose.RestartPolicy | None:
-        """Return the policy of `deploy`, or else `restart`, which docker says it ignores."""
+    def _select_restart_policy(self) -> compose.RestartPolicy | None:
+        """Return the service's `deploy.restart_policy`, or a policy derived from its `restart` key.
+
+        Docker warns that it ignores `restart`, but does use it as a fallback.
+        """
         service = self._service
         if service.deploy.restart_policy is not None:
             return service.deploy.restart_policy
@@ -210,11 +229,11 @@ class _Service:
         is_old = self._is_old
         start = "" if is_old else "invalid restart policy format: "
         if colon and ":" in attempts and is_old:
-            raise self._refusal("invalid restart policy format", "restart")
+            raise self._build_refusal("invalid restart policy format", "restart")
         if colon and not word and not is_old:
-            raise self._refusal(f"{start}no policy provided before colon", "restart")
+            raise self._build_refusal(f"{start}no policy provided before colon", "restart")
         if (attempts or (colon and is_old)) and not _is_integer(attempts):
-            raise self._refusal(f"{start}maximum retry count must be an integer", "restart")
+            raise self._build_refusal(f"{start}maximum retry count must be an integer", "restart")
         match word:
             case "" | "no":
                 return None
@@ -222,16 +241,16 @@ class _Service:
                 return compose.RestartPolicy("any")
             case "on-failure":
                 return compose.RestartPolicy(word, max_attempts=int(attempts or 0) % 2**64)
-        raise self._refusal(f"unknown restart policy: {service.restart}", "restart")
+        raise self._build_refusal(f"unknown restart policy: {service.restart}", "restart")
 
-    def _health(self) -> HealthCheck | None:
+    def _convert_health_check(self) -> HealthCheck | None:
         check = self._service.healthcheck
         if check is None:
             return None
         if check.disable:
             if check.test:
                 message = "test and disable can't be set at the same time"
-                raise self._refusal(message, "healthcheck")
+                raise self._build_refusal(message, "healthcheck")
             return HealthCheck(test=("NONE",))
         return HealthCheck(
             check.test,
@@ -242,44 +261,48 @@ class _Service:
             check.start_interval or 0,
         )
 
-    def _networks(self) -> Iterator[NetworkReference]:
+    def _convert_networks(self) -> Iterator[NetworkReference]:
         declared, settings = dict(self._config.networks), dict(self._service.networks)
-        for key in network_keys(self._service, self._stack):
+        for key in get_network_keys(self._service, self._stack):
             if key not in declared and key != DEFAULT_NETWORK:
-                raise self._refusal(f"undefined network {quoted(key)}", "networks")
-            target = declared.get(key, NetworkConfig()).name or scoped(self._stack, key)
-            given = settings.get(key) or compose.ServiceNetworkConfig()
-            aliases = given.aliases
+                raise self._build_refusal(f"undefined network {go_quote(key)}", "networks")
+            target = declared.get(key, NetworkConfig()).name or add_stack_prefix(self._stack, key)
+            attachment = settings.get(key) or compose.ServiceNetworkConfig()
+            aliases = attachment.aliases
             if is_user_defined(target) and not self._config.is_copy(self._stack):
                 aliases = (*aliases, self._service.name)
-            yield NetworkReference(target, aliases, given.driver_opts)
+            yield NetworkReference(target, aliases, attachment.driver_opts)
 
-    def _credential_spec(self, configs: Sequence[Reference]) -> CredentialSpec | None:
-        given = self._service.credential_spec
-        kinds = {"Config": given.config, "File": given.file, "Registry": given.registry}
-        found = [kind for kind, value in kinds.items() if value]
-        if not found:
+    def _convert_credential_spec(self, configs: Sequence[Reference]) -> CredentialSpec | None:
+        credentials = self._service.credential_spec
+        kinds = {
+            "Config": credentials.config,
+            "File": credentials.file,
+            "Registry": credentials.registry,
+        }
+        sources = [kind for kind, value in kinds.items() if value]
+        if not sources:
             return None
-        if len(found) > 1:
-            *first, last = map(quoted, found)
-            comma = "," if len(found) > 2 else ""
+        if len(sources) > 1:
+            *first, last = map(go_quote, sources)
+            comma = "," if len(sources) > 2 else ""
             message = f"cannot specify both {', '.join(first)}{comma} and {last}"
-            raise self._refusal(f"invalid credential spec: {message}", "credential_spec")
-        if not given.config:
-            return CredentialSpec(found[0].lower(), kinds[found[0]])
-        ids = {one.name: one.id for one in configs}
-        for name in (given.config, scoped(self._stack, given.config)):
+            raise self._build_refusal(f"invalid credential spec: {message}", "credential_spec")
+        if not credentials.config:
+            return CredentialSpec(sources[0].lower(), kinds[sources[0]])
+        ids = {config.name: config.id for config in configs}
+        for name in (credentials.config, add_stack_prefix(self._stack, credentials.config)):
             if name in ids:
                 return CredentialSpec("config", ids[name], name)
-        message = f"spec specifies config {given.config}, but no such config can be found"
-        raise self._refusal(f"invalid credential spec: {message}", "credential_spec")
+        message = f"spec specifies config {credentials.config}, but no such config can be found"
+        raise self._build_refusal(f"invalid credential spec: {message}", "credential_spec")
 
-    def _options(
+    def _build_container_options(
         self, credentials: CredentialSpec | None, logging: compose.Logging
     ) -> ContainerOptions:
         service = self._service
         limits = service.deploy.resources.limits
-        hosts = [one.partition(":") for one in service.extra_hosts]
+        hosts = [host.partition(":") for host in service.extra_hosts]
         added, dropped = initial_capabilities(service.cap_add, service.cap_drop)
         return ContainerOptions(
             user=service.user,
@@ -298,13 +321,13 @@ class _Service:
             capabilities_add=added,
             capabilities_drop=dropped,
             ulimits=tuple(
-                Ulimit(name, one.single or one.soft, one.single or one.hard)
-                for name, one in service.ulimits
+                Ulimit(name, ulimit.single or ulimit.soft, ulimit.single or ulimit.hard)
+                for name, ulimit in service.ulimits
             ),
             log_options=logging.options,
         )
 
-    def _endpoint(self) -> specs.EndpointSpec:
+    def _build_endpoint_spec(self) -> specs.EndpointSpec:
         ports = [
             specs.Port(port.target, port.published, port.protocol or "tcp", port.mode or "ingress")
             for port in self._service.ports
@@ -315,65 +338,70 @@ class _Service:
 
     # ── mounts ───────────────────────────────────────────────────────────────────────────────
 
-    def _mount(self, number: int, given: compose.ServiceVolumeConfig) -> specs.Mount:
-        kind, source = given.type or "volume", given.source
-        self._check_mount(number, given, kind)
-        options = {"consistency": given.consistency}
-        if given.bind is not None:
-            options["bind.propagation"] = given.bind.propagation
-        if given.tmpfs is not None and given.tmpfs.size:
-            options["tmpfs.size"] = str(given.tmpfs.size)
+    def _convert_mount(self, number: int, mount: compose.ServiceVolumeConfig) -> specs.Mount:
+        kind, source = mount.type or "volume", mount.source
+        self._check_mount(number, mount, kind)
+        options = {"consistency": mount.consistency}
+        if mount.bind is not None:
+            options["bind.propagation"] = mount.bind.propagation
+        if mount.tmpfs is not None and mount.tmpfs.size:
+            options["tmpfs.size"] = str(mount.tmpfs.size)
         if kind in ("volume", CLUSTER) and source and not source.startswith(GROUP):
             volume = dict(self._config.volumes).get(source)
             if volume is None:
-                message = f"undefined volume {quoted(source)}"
-                raise self._refusal(message, "volumes", number)
-            source = volume.name or scoped(self._stack, source)
-            if given.volume is not None and given.volume.nocopy:
+                message = f"undefined volume {go_quote(source)}"
+                raise self._build_refusal(message, "volumes", number)
+            source = volume.name or add_stack_prefix(self._stack, source)
+            if mount.volume is not None and mount.volume.nocopy:
                 options["volume.nocopy"] = "true"
-            if given.volume is not None:
-                options["volume.subpath"] = given.volume.subpath
+            if mount.volume is not None:
+                options["volume.subpath"] = mount.volume.subpath
             if kind == "volume" and not volume.external:
-                options |= _volume_options(volume, self._stack)
-        told = {
-            key: one
-            for key, one in options.items()
-            if one or key.startswith(("labels.", "driver_opts."))
+                options |= _build_volume_options(volume, self._stack)
+        kept_options = {
+            key: value
+            for key, value in options.items()
+            if value or key.startswith(("labels.", "driver_opts."))
         }
-        return specs.Mount(kind, source, given.target, given.read_only, options=labels(told))
+        return specs.Mount(
+            kind, source, mount.target, mount.read_only, options=labels(kept_options)
+        )
 
-    def _check_mount(self, number: int, given: compose.ServiceVolumeConfig, kind: str) -> None:
+    def _check_mount(self, number: int, mount: compose.ServiceVolumeConfig, kind: str) -> None:
         """Refuse a mount whose source or options don't fit its type."""
-        if kind not in _FOREIGN_OPTIONS or (kind in (CLUSTER, "image") and self._is_old):
+        if kind not in _INCOMPATIBLE_OPTIONS or (kind in (CLUSTER, "image") and self._is_old):
             known = "tmpfs or npipe" if self._is_old else "tmpfs, npipe, or cluster"
             message = f"volume type must be volume, bind, {known}"
-            raise self._refusal(message, "volumes", number, "type")
-        if kind == "tmpfs" and given.source:
+            raise self._build_refusal(message, "volumes", number, "type")
+        if kind == "tmpfs" and mount.source:
             message = "invalid tmpfs source, source must be empty"
-            raise self._refusal(message, "volumes", number, "source")
-        if kind not in ("volume", "tmpfs") and not given.source:
+            raise self._build_refusal(message, "volumes", number, "source")
+        if kind not in ("volume", "tmpfs") and not mount.source:
             message = f"invalid {kind} source, source cannot be empty"
-            raise self._refusal(message, "volumes", number, "source")
-        for option in _FOREIGN_OPTIONS[kind]:
-            if getattr(given, option) is not None:
+            raise self._build_refusal(message, "volumes", number, "source")
+        for option in _INCOMPATIBLE_OPTIONS[kind]:
+            if getattr(mount, option) is not None:
                 # the plural is docker's
                 word = "images" if (kind, option) == ("volume", "image") else option
                 message = f"{word} options are incompatible with type {kind}"
-                raise self._refusal(message, "volumes", number, option)
+                raise self._build_refusal(message, "volumes", number, option)
 
-    # ── words that only the engine checks ────────────────────────────────────────────────────
+    # ── enum values that only the engine checks ──────────────────────────────────────────────
 
-    def _check_words(self, restart: compose.RestartPolicy | None) -> None:
-        """Refuse the first word that the engine doesn't know."""
+    def _check_enum_values(self, restart: compose.RestartPolicy | None) -> None:
+        """Raise `InvalidEnumValue` for the first enum value that the engine would refuse."""
         deploy = self._service.deploy
-        for number, one in enumerate(self._service.volumes):
-            if one.type == "image":
-                self._unknown("invalid MountType: {}", one.type, "volumes", number)
-            word = "" if one.bind is None else one.bind.propagation
-            if word and word.lower() not in _PROPAGATIONS:
-                self._unknown("invalid MountPropagation: {}", word, "volumes", number)
-        if restart is not None and restart.condition not in ("", *_words(specs.RestartCondition)):
-            self._unknown(
+        for number, mount in enumerate(self._service.volumes):
+            if mount.type == "image":
+                self._refuse_enum_value("invalid MountType: {}", mount.type, "volumes", number)
+            value = "" if mount.bind is None else mount.bind.propagation
+            if value and value.lower() not in _PROPAGATIONS:
+                self._refuse_enum_value("invalid MountPropagation: {}", value, "volumes", number)
+        if restart is not None and restart.condition not in (
+            "",
+            *_list_enum_api_names(specs.RestartCondition),
+        ):
+            self._refuse_enum_value(
                 "invalid RestartCondition: {}", restart.condition, "deploy", "restart_policy"
             )
         for key, update in (
@@ -382,21 +410,25 @@ class _Service:
         ):
             if update is None:
                 continue
-            for what, word, known in (
+            for setting, value, enum_type in (
                 ("failure action", update.failure_action, specs.FailureAction),
                 ("order", update.order, specs.UpdateOrder),
             ):
-                if word not in ("", *_words(known)):
-                    self._unknown(f"unrecognized update {what} {word}", "", "deploy", key)
+                if value not in ("", *_list_enum_api_names(enum_type)):
+                    self._refuse_enum_value(
+                        f"unrecognized update {setting} {value}", "", "deploy", key
+                    )
         if deploy.endpoint_mode.lower() not in ("", "vip", "dnsrr"):
-            word = deploy.endpoint_mode.lower()
-            self._unknown("invalid resolution mode: {}", word, "deploy", "endpoint_mode")
+            value = deploy.endpoint_mode.lower()
+            self._refuse_enum_value("invalid resolution mode: {}", value, "deploy", "endpoint_mode")
 
-    def _unknown(self, message: str, word: str, *below: str | int) -> None:
-        raise UnknownWord(message.format(quoted(word)), ("services", self._service.name, *below))
+    def _refuse_enum_value(self, message: str, word: str, *subpath: str | int) -> None:
+        raise InvalidEnumValue(
+            message.format(go_quote(word)), ("services", self._service.name, *subpath)
+        )
 
 
-_FOREIGN_OPTIONS: Mapping[str, tuple[str, ...]] = {
+_INCOMPATIBLE_OPTIONS: Mapping[str, tuple[str, ...]] = {
     "volume": ("image", "tmpfs", "bind", "cluster"),
     "image": ("volume", "bind", "tmpfs", "cluster"),
     "bind": ("volume", "image", "tmpfs", "cluster"),
@@ -404,48 +436,49 @@ _FOREIGN_OPTIONS: Mapping[str, tuple[str, ...]] = {
     "npipe": ("volume", "image", "tmpfs"),
     CLUSTER: ("tmpfs", "bind", "volume"),
 }
-"""By type of mount: options of other types, in the order in which docker looks for them."""
+"""The options that are incompatible with each mount type, in the order Docker checks them."""
 
 
-def _volume_options(volume: compose.VolumeConfig, stack: StackName) -> dict[str, str]:
-    """Return the settings with which a missing volume is created.
+def _build_volume_options(volume: compose.VolumeConfig, stack: StackName) -> dict[str, str]:
+    """Return the options that Docker uses to create a volume if it does not exist yet.
 
-    Its driver isn't `Mount.driver`, which needs a plugin on the node: that is taken to be there.
+    The driver is stored as an option, because `Mount.driver` would require a plugin on the node.
+    For stacks, the plugin is assumed to be installed.
     """
     return {
         "driver": volume.driver,
-        **{f"driver_opts.{key}": one for key, one in volume.driver_opts or ()},
-        **{f"labels.{key}": one for key, one in stack_labels(stack, volume.labels)},
+        **{f"driver_opts.{key}": value for key, value in volume.driver_opts or ()},
+        **{f"labels.{key}": value for key, value in add_stack_label(stack, volume.labels)},
     }
 
 
-def _restart_policy(policy: compose.RestartPolicy) -> specs.RestartPolicy:
-    condition = _member(specs.RestartCondition, policy.condition, specs.RestartCondition.ANY)
+def _convert_restart_policy(policy: compose.RestartPolicy) -> specs.RestartPolicy:
+    condition = _parse_enum(specs.RestartCondition, policy.condition, specs.RestartCondition.ANY)
     return specs.RestartPolicy(condition, policy.delay, policy.max_attempts or 0, policy.window)
 
 
-def _update_config(config: compose.UpdateConfig | None) -> specs.UpdateConfig | None:
+def _convert_update_config(config: compose.UpdateConfig | None) -> specs.UpdateConfig | None:
     if config is None:
         return None
     return specs.UpdateConfig(
         parallelism=1 if config.parallelism is None else config.parallelism,
         delay=config.delay,
-        failure_action=_member(
+        failure_action=_parse_enum(
             specs.FailureAction, config.failure_action, specs.FailureAction.PAUSE
         ),
         monitor=config.monitor or None,
         max_failure_ratio=config.max_failure_ratio,
-        order=_member(specs.UpdateOrder, config.order, specs.UpdateOrder.STOP_FIRST),
+        order=_parse_enum(specs.UpdateOrder, config.order, specs.UpdateOrder.STOP_FIRST),
     )
 
 
-def _words(kind: type[IntEnum]) -> list[str]:
+def _list_enum_api_names(kind: type[IntEnum]) -> list[str]:
     """Return the members of an enumeration as the API writes them."""
     return [member.name.lower().replace("_", "-") for member in kind]
 
 
-def _member(kind: type[WordT], word: str, default: WordT) -> WordT:
-    """Return the member that the API calls `stop-first`, and the model `STOP_FIRST`."""
+def _parse_enum(kind: type[EnumT], word: str, default: EnumT) -> EnumT:
+    """Return the enum member for an API name, such as `stop-first`; `default` if it is empty."""
     return kind[word.upper().replace("-", "_")] if word else default
 
 

@@ -1,12 +1,12 @@
-"""Convert a stack file's content to the specs that `docker stack deploy` sends.
+"""Converts the networks, secrets and configs of a stack file to the specs that Docker sends.
 
-Names get the stack's name as a prefix, and labels say which stack an object belongs to. A stack
-that has no name (`None`) is deployed as if each service were created by itself: without prefixes,
-labels and a default network.
+Names are prefixed with the stack's name, and a label records the stack that an object belongs to.
+An unnamed stack (`None`) is deployed as if each service were created separately: without prefixes,
+labels or a default network.
+
+Services are converted in `stack_services.py`, and `client/deploy.py` deploys the result.
 
 Source: docker/cli cli/compose/convert/compose.go.
-Not here: reading a stack file (`docker/compose/`), services (`stack_services.py`), deploying
-(`deploy.py`).
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from simswarm.docker.compose.model import (
     Path,
     ServiceConfig,
 )
-from simswarm.docker.flags import quoted
+from simswarm.docker.flags import go_quote
 from simswarm.swarm.base.values import Labels, labels, replace
 from simswarm.swarm.model.networks import (
     OVERLAY,
-    AddressPlan,
     Driver,
+    IpamConfig,
     NetworkSpec,
     Subnet,
 )
@@ -35,37 +35,42 @@ from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigKind, 
 NAMESPACE_LABEL = "com.docker.stack.namespace"
 IMAGE_LABEL = "com.docker.stack.image"
 DEFAULT_NETWORK = "default"
-"""The network of services that name none."""
+"""The network to which services without a `networks` key are attached."""
 StackName = str | None
-"""None: the stack has no name."""
+"""The name of a stack, or None for an unnamed stack."""
 
 
 # ── names and labels ─────────────────────────────────────────────────────────────────────────
 
 
-def scoped(stack: StackName, name: str) -> str:
+def add_stack_prefix(stack: StackName, name: str) -> str:
     """Prefix a name with the stack's name."""
     return name if stack is None else f"{stack}_{name}"
 
 
-def stack_labels(stack: StackName, given: Labels) -> Labels:
-    """Add the label that names the stack."""
-    return given if stack is None else labels({**dict(given), NAMESPACE_LABEL: stack})
+def add_stack_label(stack: StackName, base: Labels) -> Labels:
+    """Return labels with the stack's namespace label added, unless the stack is unnamed."""
+    return base if stack is None else labels({**dict(base), NAMESPACE_LABEL: stack})
 
 
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
-def used_networks(config: Config, stack: StackName) -> Mapping[str, NetworkConfig]:
-    """Return the networks that services use, by key, declared or not; others are not created."""
+def find_used_networks(config: Config, stack: StackName) -> Mapping[str, NetworkConfig]:
+    """Return the networks that at least one service uses, by their key in the stack file.
+
+    `docker stack deploy` creates only these networks.
+    """
     declared = dict(config.networks)
     if config.is_copy(stack):
         return declared
-    keys = dict.fromkeys(key for one in config.services for key in network_keys(one, stack))
+    keys = dict.fromkeys(
+        key for service in config.services for key in get_network_keys(service, stack)
+    )
     return {key: declared.get(key, NetworkConfig()) for key in keys}
 
 
-def network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
+def get_network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
     """Return the keys of the networks that a service uses."""
     if not service.networks and stack is not None:
         return (DEFAULT_NETWORK,)
@@ -73,7 +78,10 @@ def network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
 
 
 def with_default_network(config: Config) -> Config:
-    """Attach services without networks to the default one, as in a stack that has a name."""
+    """Return the stack with every service that lists no networks attached to `default`.
+
+    A stack file that was exported from a running swarm is returned unchanged.
+    """
     if config.is_copy(None):
         return config
     services = (
@@ -83,32 +91,34 @@ def with_default_network(config: Config) -> Config:
     return replace(config, services=tuple(services))
 
 
-def network_spec(key: str, network: NetworkConfig, stack: StackName) -> NetworkSpec:
-    """Convert a network."""
+def build_network_spec(key: str, network: NetworkConfig, stack: StackName) -> NetworkSpec:
+    """Convert a stack file's network to a `NetworkSpec`."""
     ipam = network.ipam
     plan = None
     if ipam.driver or ipam.subnets:
         source = Driver(ipam.driver) if ipam.driver else None
-        plan = AddressPlan(source, tuple(map(Subnet, ipam.subnets)))
+        plan = IpamConfig(source, tuple(map(Subnet, ipam.subnets)))
     return NetworkSpec(
-        network.name or scoped(stack, key),
+        network.name or add_stack_prefix(stack, key),
         Driver(network.driver or OVERLAY, network.driver_opts),
-        stack_labels(stack, network.labels),
+        add_stack_label(stack, network.labels),
         plan,
         attachable=network.attachable,
         internal=network.internal,
     )
 
 
-def declared_secrets_and_configs(
+def get_declared_secrets_or_configs(
     config: Config, kind: SecretOrConfigKind
 ) -> Mapping[str, FileObjectConfig]:
     """Return the secrets or configs that a file declares, by key."""
     return dict(config.secrets if kind == "secret" else config.configs)
 
 
-def secret_or_config_spec(key: str, item: FileObjectConfig, stack: StackName) -> SecretOrConfigSpec:
-    """Convert a secret or config.
+def build_secret_or_config_spec(
+    key: str, item: FileObjectConfig, stack: StackName
+) -> SecretOrConfigSpec:
+    """Convert a stack file's secret or config to a spec.
 
     Raises:
         StackRefusal: its file can't be read.
@@ -116,50 +126,50 @@ def secret_or_config_spec(key: str, item: FileObjectConfig, stack: StackName) ->
     if item.unreadable and not item.driver:
         raise compose.StackRefusal(item.unreadable)
     return SecretOrConfigSpec(
-        item.name or scoped(stack, key),
+        item.name or add_stack_prefix(stack, key),
         b"" if item.driver else item.data,
-        stack_labels(stack, item.labels),
+        add_stack_label(stack, item.labels),
         item.driver,
         item.template_driver,
     )
 
 
-def secret_or_config_references(
+def build_secret_or_config_references(
     config: Config, service: ServiceConfig, kind: SecretOrConfigKind, stack: StackName
 ) -> tuple[Reference, ...]:
-    """Return the secrets or configs that a service uses, by name and still without ids.
+    """Return a service's secret or config references, sorted by name and without IDs.
 
     Raises:
-        StackRefusal: one isn't declared, or two have the same file.
+        StackRefusal: A reference is not declared in the file, or two have the same target.
     """
-    declared = declared_secrets_and_configs(config, kind)
+    declared = get_declared_secrets_or_configs(config, kind)
     path: Path = ("services", service.name, f"{kind}s")
 
     def name_of(key: str, at: Path) -> str:
         if key not in declared:
-            raise compose.StackRefusal(f"undefined {kind} {quoted(key)}", at)
-        return declared[key].name or scoped(stack, key)
+            raise compose.StackRefusal(f"undefined {kind} {go_quote(key)}", at)
+        return declared[key].name or add_stack_prefix(stack, key)
 
-    found = [
+    references = [
         Reference(
             "",
-            name_of(one.source, (*path, number)),
-            one.target or one.source,
-            one.uid or "0",
-            one.gid or "0",
-            0o444 if one.mode is None else one.mode % 2**32,
+            name_of(reference.source, (*path, number)),
+            reference.target or reference.source,
+            reference.uid or "0",
+            reference.gid or "0",
+            0o444 if reference.mode is None else reference.mode % 2**32,
         )
-        for number, one in enumerate(service.secrets if kind == "secret" else service.configs)
+        for number, reference in enumerate(service.secrets if kind == "secret" else service.configs)
     ]
     credentials = service.credential_spec.config
-    of_runtime = ""
+    runtime_config = ""
     if kind == "config" and credentials:
-        of_runtime = name_of(credentials, ("services", service.name, "credential_spec"))
-    for number, one in enumerate(found):
-        if one.file in [earlier.file for earlier in found[:number]]:
-            message = f"duplicate {kind} target for {one.name} not allowed"
+        runtime_config = name_of(credentials, ("services", service.name, "credential_spec"))
+    for number, reference in enumerate(references):
+        if reference.file in [earlier.file for earlier in references[:number]]:
+            message = f"duplicate {kind} target for {reference.name} not allowed"
             raise compose.StackRefusal(message, (*path, number))
-    if of_runtime:
-        found.append(Reference("", of_runtime))  # without a file
+    if runtime_config:
+        references.append(Reference("", runtime_config))  # without a file
     # in order of name, so that another order in the file doesn't restart tasks
-    return tuple(sorted(found, key=lambda one: one.name))
+    return tuple(sorted(references, key=lambda reference: reference.name))

@@ -4,7 +4,9 @@ Docker's parser, go-yaml, is a port of libyaml, so both accept the same texts (s
 colon) and have the same messages. Like Docker, read only the first document, allow an anchor to be
 defined again, and ignore unknown tags.
 
-Source: go-yaml decode.go. Not here: the meaning of scalars and mappings (`yaml.py`).
+Scalars and mappings are interpreted in `yaml.py`.
+
+Source: go-yaml decode.go.
 """
 
 from __future__ import annotations
@@ -18,39 +20,41 @@ from yaml.scanner import ScannerError
 
 from simswarm.docker.compose.client import Client
 from simswarm.files.problems import InvalidYaml, Place, Problem
-from simswarm.files.yamlsyntax import DEEPEST, TAG, UNTAGGED
-from simswarm.files.yamltext import Document, syntax_hint
+from simswarm.files.yamlsyntax import MAX_DEPTH, TAG, UNTAGGED
+from simswarm.files.yamltext import Document, suggest_syntax_fix
 
 
-def first_document(text: str, document: Document, client: Client) -> Node | None:
-    """Return the root of the first document; None if there is none.
+def parse_first_document(text: str, document: Document, client: Client) -> Node | None:
+    """Return the root node of the first YAML document, or None if there is no document.
 
     `client` is the docker CLI version whose error messages are reproduced.
 
     Raises:
         InvalidYaml: docker can't parse the text, or it is nested too deeply.
     """
-    loader = getattr(yaml, "CBaseLoader", _WithoutLibyaml)
+    loader = getattr(yaml, "CBaseLoader", _PurePythonParser)
     events = yaml.parse(text.encode(errors="surrogatepass"), loader)
     try:
         root = next((event for event in events if isinstance(event, yaml.NodeEvent)), None)
-        return None if root is None else _Tree(events, document).node(root, 0)
+        return None if root is None else _YamlNodeTreeBuilder(events, document).node(root, 0)
     except yaml.MarkedYAMLError as error:
-        problem = _problem(document, error.problem, error.problem_mark)
-        raise InvalidYaml(problem, _docker_line(error, client)) from None
+        problem = _build_syntax_problem(document, error.problem, error.problem_mark)
+        raise InvalidYaml(problem, _get_reported_line_number(error, client)) from None
     except yaml.reader.ReaderError as error:
         line = text.encode(errors="replace")[: error.position].count(b"\n") + 1
         place = Place(document.file, line, 1)
         raise InvalidYaml(document.problem("E001", error.reason, place)) from None
 
 
-def _problem(document: Document, message: str, mark: Any, code: str = "E001") -> Problem:
+def _build_syntax_problem(
+    document: Document, message: str, mark: Any, code: str = "E001"
+) -> Problem:
     place = Place(document.file, mark.line + 1, mark.column + 1)
-    return document.problem(code, message, place, syntax_hint(message))
+    return document.problem(code, message, place, suggest_syntax_fix(message))
 
 
-def _docker_line(error: Any, client: Client) -> int:
-    """Return the line that docker names; it counts from 0 unless its scanner found the error."""
+def _get_reported_line_number(error: Any, client: Client) -> int:
+    """Return the line number that Docker reports: 0-based, except for scanner errors."""
     marks = [error.problem_mark, error.context_mark]
     if not client.before_28:
         marks.reverse()
@@ -58,7 +62,7 @@ def _docker_line(error: Any, client: Client) -> int:
     return line + 1 if line and isinstance(error, ScannerError) else line
 
 
-class _WithoutLibyaml(yaml.BaseLoader):
+class _PurePythonParser(yaml.BaseLoader):
     """PyYAML's own parser with libyaml's rules for tabs, `?` and `:`, for builds without libyaml.
 
     Its error messages remain PyYAML's.
@@ -74,7 +78,7 @@ class _WithoutLibyaml(yaml.BaseLoader):
             super().scan_to_next_token()
 
     def scan_plain(self) -> Any:
-        """Read a text without quotes, and refuse `[a:]`."""
+        """Scan a plain (unquoted) scalar, and refuse `[a:]` as libyaml does."""
         self._in_plain = True
         token = super().scan_plain()
         self._in_plain = False
@@ -83,7 +87,7 @@ class _WithoutLibyaml(yaml.BaseLoader):
         return token
 
     def peek(self, index: int = 0) -> Any:
-        """Look ahead. In a text without quotes, `?` counts as a letter and a tab as a space."""
+        """Look ahead. In a plain scalar, treat `?` as a letter and a tab as a space."""
         char = super().peek(index)
         if self._in_plain and char == "?":
             return "a"
@@ -92,20 +96,22 @@ class _WithoutLibyaml(yaml.BaseLoader):
         return char
 
 
-class _Tree:
+class _YamlNodeTreeBuilder:
     """Builds nodes from the parser's events; libyaml's own composer has no limit on depth."""
 
     def __init__(self, events: Iterator[Any], document: Document) -> None:
         self._events, self._document = events, document
         self._anchors: dict[str, Node | None] = {}
-        """None: the node isn't complete yet."""
+        """The nodes by anchor name. The value is None while the node is still being built."""
 
     def node(self, event: Any, depth: int) -> Node:
         if isinstance(event, yaml.AliasEvent):
-            return self._alias(event)
+            return self._resolve_alias(event)
         start, end = event.start_mark, event.end_mark
-        if depth > DEEPEST:
-            raise InvalidYaml(_problem(self._document, "nested too deeply", start, "E005"))
+        if depth > MAX_DEPTH:
+            raise InvalidYaml(
+                _build_syntax_problem(self._document, "nested too deeply", start, "E005")
+            )
         self._anchors[event.anchor] = None
         node: Node
         if isinstance(event, yaml.ScalarEvent):
@@ -113,25 +119,27 @@ class _Tree:
             tag = tag if tag.startswith(TAG) else f"{TAG}str"
             node = ScalarNode(tag, event.value, start, end, event.style)
         elif isinstance(event, yaml.SequenceStartEvent):
-            node = SequenceNode(f"{TAG}seq", self._items(depth), start, end, event.flow_style)
+            node = SequenceNode(
+                f"{TAG}seq", self._build_child_nodes(depth), start, end, event.flow_style
+            )
         else:
-            items = self._items(depth)
+            items = self._build_child_nodes(depth)
             pairs = list(zip(items[::2], items[1::2], strict=True))
             node = MappingNode(f"{TAG}map", pairs, start, end, event.flow_style)
         self._anchors[event.anchor] = node
         return node
 
-    def _items(self, depth: int) -> list[Node]:
+    def _build_child_nodes(self, depth: int) -> list[Node]:
         items = []
         while not isinstance(event := next(self._events), yaml.CollectionEndEvent):
             items.append(self.node(event, depth + 1))
         return items
 
-    def _alias(self, event: Any) -> Node:
+    def _resolve_alias(self, event: Any) -> Node:
         node = self._anchors.get(event.anchor)
         if node is not None:
             return node
         message = f"unknown anchor '{event.anchor}' referenced"
         if event.anchor in self._anchors:
             message = f"anchor '{event.anchor}' value contains itself"
-        raise InvalidYaml(_problem(self._document, message, event.start_mark))
+        raise InvalidYaml(_build_syntax_problem(self._document, message, event.start_mark))

@@ -1,7 +1,7 @@
-"""Variables in stack files: `$TAG`, `${TAG:-1}`, `${TAG?message}`, `$$`.
+"""Interpolates variables in stack files: `$TAG`, `${TAG:-1}`, `${TAG?message}`, `$$`.
 
-A value that is a variable becomes a number or a boolean where Compose wants one: `${REPLICAS:-3}`.
-Keys are left as they are.
+An interpolated value such as `${REPLICAS:-3}` is cast to a number or a boolean where Compose
+expects that type. Keys are not interpolated.
 
 Source: docker/cli cli/compose/template, interpolation, and loader/interpolate.go.
 """
@@ -13,52 +13,52 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.docker.compose.model import Path, StackRefusal
-from simswarm.docker.compose.yaml import OddMapping
-from simswarm.docker.flags import quoted
+from simswarm.docker.compose.yaml import NonStringKeyMapping
+from simswarm.docker.flags import go_quote
 
 _NAME = r"[_a-z][_a-z0-9]*(?::?[-?][^}]*)?"
 _VARIABLE = re.compile(
     rf"\$(?:(?P<escaped>\$)|(?P<named>{_NAME})|\{{(?P<braced>{_NAME})\}}|)", re.IGNORECASE
 )
 _OPERATORS = (":-", "-", ":?", "?")
-"""In the order in which docker looks for them, wherever they are in the text."""
+"""The default and error operators, in the order in which Docker searches for them."""
 _TRUE, _FALSE = ("y", "yes", "true", "on"), ("n", "no", "false", "off")
 _PASSED_ON = (
     *("environment", "command", "entrypoint", "healthcheck.test", "labels", "deploy.labels"),
     *("logging", "sysctls", "credential_spec", "build"),
 )
-"""Parts of a service, volume, network, secret or config that are handed on as text, or ignored."""
+"""The keys whose values Swarm passes through as opaque strings, or ignores."""
 
 
-class _Bad(Exception):
-    """A value can't be cast; the text is docker's."""
+class _CastError(Exception):
+    """The error for a value that cannot be cast to its type, with Docker's message."""
 
 
-def _integer(text: str) -> int:
+def _cast_integer(text: str) -> int:
     if re.fullmatch(r"[-+]?[0-9]+", text) is None:
-        raise _Bad(f"strconv.Atoi: parsing {quoted(text)}: invalid syntax")
+        raise _CastError(f"strconv.Atoi: parsing {go_quote(text)}: invalid syntax")
     if not -(2**63) <= int(text[:30]) < 2**63:
-        raise _Bad(f"strconv.Atoi: parsing {quoted(text)}: value out of range")
+        raise _CastError(f"strconv.Atoi: parsing {go_quote(text)}: value out of range")
     return int(text)
 
 
-def _real(text: str) -> float:
+def _cast_float(text: str) -> float:
     try:
         return float("" if "_" in text or text != text.strip() else text)
     except ValueError:
-        raise _Bad(f"strconv.ParseFloat: parsing {quoted(text)}: invalid syntax") from None
+        raise _CastError(f"strconv.ParseFloat: parsing {go_quote(text)}: invalid syntax") from None
 
 
-def _switch(text: str) -> bool:
+def _cast_bool(text: str) -> bool:
     if text.lower() not in _TRUE + _FALSE:
-        raise _Bad(f"invalid boolean: {text}")
+        raise _CastError(f"invalid boolean: {text}")
     return text.lower() in _TRUE
 
 
 Cast = Callable[[str], Any]
 _CASTS: tuple[tuple[Cast, tuple[str, ...]], ...] = (
     (
-        _integer,
+        _cast_integer,
         (
             *("configs.[].mode", "secrets.[].mode", "healthcheck.retries", "deploy.replicas"),
             *("deploy.update_config.parallelism", "deploy.rollback_config.parallelism"),
@@ -68,11 +68,11 @@ _CASTS: tuple[tuple[Cast, tuple[str, ...]], ...] = (
         ),
     ),
     (
-        _real,
+        _cast_float,
         ("deploy.update_config.max_failure_ratio", "deploy.rollback_config.max_failure_ratio"),
     ),
     (
-        _switch,
+        _cast_bool,
         (
             *("healthcheck.disable", "privileged", "read_only", "stdin_open", "tty"),
             *("volumes.[].read_only", "volumes.[].volume.nocopy"),
@@ -85,12 +85,12 @@ _SECTIONS = {
 }
 _PATTERNS: dict[tuple[str, ...], Cast] = {
     **{tuple(f"services.*.{path}".split(".")): cast for cast, paths in _CASTS for path in paths},
-    **{(key, "*", name): _switch for key, names in _SECTIONS.items() for name in names},
+    **{(key, "*", name): _cast_bool for key, names in _SECTIONS.items() for name in names},
 }
 
 
-class WatchedVariables(Mapping[str, str]):
-    """Variables that remember which of them were looked up."""
+class TrackedVariables(Mapping[str, str]):
+    """A mapping of variables that records which names were looked up."""
 
     def __init__(self, values: Mapping[str, str]) -> None:
         self._values = values
@@ -108,46 +108,52 @@ class WatchedVariables(Mapping[str, str]):
 
 
 class _Interpolation(NamedTuple):
-    """Content without variables, the variables that had no value, and docker's errors."""
+    """The result of interpolation: the new content, the unset variables, and the errors."""
 
     content: Any
     missing: Mapping[str, Path]
     refusals: Mapping[str, StackRefusal]
-    """By hint, or else by message."""
+    """The errors, deduplicated by hint, or by message if they have no hint."""
 
 
 def interpolate(content: Any, environment: Mapping[str, str]) -> Any:
     """Replace the variables in a stack file's content.
 
     Raises:
-        StackRefusal: a `$` begins no variable, a required one is missing, or a value can't be cast.
+        StackRefusal: A `$` is malformed, a required variable is unset, or a cast fails.
     """
-    found = _interpolation(content, environment)
-    if found.refusals:
-        first, *others = found.refusals.values()
+    result = _interpolate_document(content, environment)
+    if result.refusals:
+        first, *others = result.refusals.values()
         first.others = tuple(others)
         raise first
-    return found.content
+    return result.content
 
 
-def empty_variables(content: Any, environment: Mapping[str, str]) -> dict[str, Path]:
-    """Return the variables without a value that no refusal names, each with its first place."""
-    found = _interpolation(content, environment)
-    return {name: path for name, path in found.missing.items() if _hint(name) not in found.refusals}
+def find_empty_variables(content: Any, environment: Mapping[str, str]) -> dict[str, Path]:
+    """Return the variables that silently expand to nothing, with the path of their first use."""
+    result = _interpolate_document(content, environment)
+    return {
+        name: path
+        for name, path in result.missing.items()
+        if _format_missing_variable_hint(name) not in result.refusals
+    }
 
 
 class VariableUse(NamedTuple):
-    """A place in a stack file that names a variable."""
+    """A reference to a variable in a stack file."""
 
     name: str
     place: str
-    """Such as `services.web.ports`."""
+    """The dotted path of the reference, such as `services.web.ports`."""
     is_passed_on: bool
-    """True if Swarm only hands the value on, as in `environment`. False if it acts on the value: a
-    path, a port, a number, a name, an image."""
+    """True if Swarm only passes the value through, as in `environment`.
+
+    False if Swarm interprets it, as it does with paths, ports, numbers, names and images.
+    """
 
 
-def variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[VariableUse]:
+def find_variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[VariableUse]:
     """Yield the uses of variables in a stack file's content, except in extensions (`x-…`)."""
     match value:
         # A name without a value in `environment` gets the value of that variable.
@@ -156,24 +162,28 @@ def variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[VariableUs
         case None if path[2:-1] == ("environment",):
             yield VariableUse(path[-1], ".".join(path), is_passed_on=True)
         case str():
-            for found in _VARIABLE.finditer(value):
-                if name := _split(found)[0]:
-                    is_passed_on = _is_passed_on(path[2:], is_first=found.start() == 0)
+            for match in _VARIABLE.finditer(value):
+                if name := _split_variable_reference(match)[0]:
+                    is_passed_on = _is_opaque_to_swarm(path[2:], is_first=match.start() == 0)
                     yield VariableUse(name, ".".join(path), is_passed_on)
         case Mapping():
-            for key, one in value.items():
+            for key, item in value.items():
                 is_name = len(path) == 1  # a service may be called x-ray
                 if is_name or not str(key).startswith("x-"):
-                    yield from variable_uses(one, (*path, str(key)))
+                    yield from find_variable_uses(item, (*path, str(key)))
         case list():
-            for one in value:
-                yield from variable_uses(one, path)
+            for item in value:
+                yield from find_variable_uses(item, path)
 
 
-def _is_passed_on(keys: tuple[str, ...], *, is_first: bool) -> bool:
-    """`keys`: the path below a service, volume etc.; `is_first`: the variable begins its text."""
+def _is_opaque_to_swarm(keys: tuple[str, ...], *, is_first: bool) -> bool:
+    """Return True if Swarm passes the value through without interpreting it.
+
+    `keys` is the path below a service, volume etc. `is_first` is True if the value begins with the
+    variable.
+    """
     if "driver_opts" in keys:
-        # These may hold a password, but some give the place of a volume's data, or an MTU.
+        # These may hold a password, but some give the location of a volume's data, or an MTU.
         option = keys[-1]
         return not (
             option == "type" or option.endswith(".mtu") or (option == "device" and is_first)
@@ -181,82 +191,82 @@ def _is_passed_on(keys: tuple[str, ...], *, is_first: bool) -> bool:
     return any(".".join(keys[:length]) in _PASSED_ON for length in (1, 2))
 
 
-def _split(found: re.Match[str]) -> tuple[str, str, str]:
+def _split_variable_reference(match: re.Match[str]) -> tuple[str, str, str]:
     """Return a variable's name, its operator and the text after that; all empty for a lone `$`."""
-    variable = found["named"] or found["braced"] or ""
-    operator = next((one for one in _OPERATORS if one in variable), "")
+    variable = match["named"] or match["braced"] or ""
+    operator = next((candidate for candidate in _OPERATORS if candidate in variable), "")
     return variable.partition(operator) if operator else (variable, "", "")
 
 
-def _hint(name: str) -> str:
+def _format_missing_variable_hint(name: str) -> str:
     return f"--env {name}=…, or 'env' in the scenario"
 
 
-def _interpolation(content: Any, environment: Mapping[str, str]) -> _Interpolation:
+def _interpolate_document(content: Any, environment: Mapping[str, str]) -> _Interpolation:
     missing: dict[str, Path] = {}
     refusals: dict[str, StackRefusal] = {}
 
-    def replaced(value: Any, path: Path) -> Any:
+    def interpolate_value(value: Any, path: Path) -> Any:
         if isinstance(value, str) and "$" in value:
             try:
-                return _interpolated(value, path, environment, missing)
+                return _interpolate_string(value, path, environment, missing)
             except StackRefusal as refusal:
                 # the hint names the variable, which may be missing in many places
                 refusals.setdefault(refusal.hint or refusal.message, refusal)
-        if isinstance(value, dict) and not isinstance(value, OddMapping):
-            return {key: replaced(one, (*path, key)) for key, one in value.items()}
+        if isinstance(value, dict) and not isinstance(value, NonStringKeyMapping):
+            return {key: interpolate_value(item, (*path, key)) for key, item in value.items()}
         if isinstance(value, list):
-            return [replaced(one, (*path, index)) for index, one in enumerate(value)]
+            return [interpolate_value(item, (*path, index)) for index, item in enumerate(value)]
         return value
 
-    return _Interpolation(replaced(content, ()), missing, refusals)
+    return _Interpolation(interpolate_value(content, ()), missing, refusals)
 
 
-def _interpolated(
+def _interpolate_string(
     text: str, path: Path, environment: Mapping[str, str], missing: dict[str, Path]
 ) -> Any:
-    wrong = hint = ""
+    problem = hint = ""
 
-    def value(found: re.Match[str]) -> str:
-        nonlocal wrong, hint
-        if found["escaped"]:
+    def value(match: re.Match[str]) -> str:
+        nonlocal problem, hint
+        if match["escaped"]:
             return "$"
-        name, operator, rest = _split(found)
-        # like docker's client, which forgets an error when the next variable is right
-        wrong = "" if name else text
+        name, operator, rest = _split_variable_reference(match)
+        # like docker's client, which discards an error if a later variable is valid
+        problem = "" if name else text
         known = environment.get(name)
         if known or (known is not None and ":" not in operator):
             return known
         if "?" in operator:
-            wrong = f"required variable {name} is missing a value: {rest}"
-            hint = _hint(name)
+            problem = f"required variable {name} is missing a value: {rest}"
+            hint = _format_missing_variable_hint(name)
         if name and "-" not in operator:
             missing.setdefault(name, path)
         return rest if "-" in operator else ""
 
     result = _VARIABLE.sub(value, text)
-    place = ".".join("[]" if isinstance(one, int) else one for one in path)
-    if wrong:
+    place = ".".join("[]" if isinstance(part, int) else part for part in path)
+    if problem:
         raise StackRefusal(
-            f"invalid interpolation format for {place}: {quoted(wrong)}; "
+            f"invalid interpolation format for {place}: {go_quote(problem)}; "
             "you may need to escape any $ with another $",
             path,
             hint,
         )
-    cast = None if result == text else _cast_at(tuple(place.split(".")))
+    cast = None if result == text else _find_cast_for_path(tuple(place.split(".")))
     if cast is None:
         return result
     try:
         return cast(result)
-    except _Bad as error:
+    except _CastError as error:
         message = f"error while interpolating {place}: failed to cast to expected type: {error}"
         raise StackRefusal(message, path) from None
 
 
-def _cast_at(place: tuple[str, ...]) -> Cast | None:
+def _find_cast_for_path(place: tuple[str, ...]) -> Cast | None:
     for pattern, cast in _PATTERNS.items():
         if len(pattern) == len(place) and all(
-            one in ("*", part) for one, part in zip(pattern, place, strict=True)
+            expected in ("*", part) for expected, part in zip(pattern, place, strict=True)
         ):
             return cast
     return None

@@ -1,4 +1,4 @@
-"""Mounts in their short form: `data:/var/lib/db:ro`, `./conf:/etc/app`, `/scratch`.
+"""Parses Compose's short volume syntax: `data:/var/lib/db:ro`, `./conf:/etc/app`, `/scratch`.
 
 Source: docker/cli cli/compose/loader/volume.go.
 """
@@ -15,13 +15,13 @@ def parse_volume(text: str) -> ServiceVolumeConfig:
     """Parse an entry of `volumes`.
 
     Raises:
-        BadValue: it is empty, or has too many parts.
+        BadValue: The entry is empty, or has an empty section or too many colons.
     """
     if not text:
         raise BadValue("invalid empty volume spec")
     if len(text.encode()) <= 2:
         return ServiceVolumeConfig("volume", target=text)
-    parts = _parts(text)
+    parts = _split_volume_spec(text)
     if "" in parts[:3]:
         raise BadValue(f"invalid spec: {text}: empty section between colons")
     if len(parts) > 3:
@@ -33,7 +33,7 @@ def parse_volume(text: str) -> ServiceVolumeConfig:
     access = [option for option in options if option in ("ro", "rw")]
     propagation = [option for option in options if option in PROPAGATIONS]
     return ServiceVolumeConfig(
-        "bind" if _is_path(source) else "volume",
+        "bind" if _is_host_path(source) else "volume",
         source,
         target,
         read_only=access[-1:] == ["ro"],
@@ -42,8 +42,8 @@ def parse_volume(text: str) -> ServiceVolumeConfig:
     )
 
 
-def _parts(text: str) -> list[str]:
-    """Split a text at colons, except after a Windows drive letter."""
+def _split_volume_spec(text: str) -> list[str]:
+    """Split a volume entry at colons, except after a Windows drive letter."""
     parts = [""]
     for char in text:
         if char == ":" and not (len(parts[-1]) == 1 and parts[-1].isalpha()):
@@ -53,6 +53,6 @@ def _parts(text: str) -> list[str]:
     return parts
 
 
-def _is_path(source: str) -> bool:
+def _is_host_path(source: str) -> bool:
     is_drive = source[1:2] == ":" and source[0].isalpha()
     return source.startswith((".", "/", "~", "\\\\")) or is_drive

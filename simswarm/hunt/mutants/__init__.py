@@ -1,4 +1,4 @@
-"""Planted bugs of consensus: each breaks one rule of the protocol, at one place.
+"""Planted Raft bugs (mutants) for mutation testing: each one breaks a single protocol rule.
 
 Reading order: `patch` (how a bug is planted), then the groups: `elections`, `replication`, `disks`,
 `snapshots`, `membership`, `reads`. Ids are those of the catalogue of published consensus bugs;
@@ -28,28 +28,31 @@ from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
 from simswarm.swarm.base.errors import Unsupported
 
 MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL)}
-"""The bugs of consensus, without the bugs that tests register later."""
+"""The Raft mutants by id. Mutants that tests register later are not included."""
 
 __all__ = ["MUTANTS", "Mutant", "Patch", "mutant", "planted"]
 
 
 def mutant(id: str) -> Mutant:
-    """Return a planted bug by its id.
+    """Return the planted bug with the given id (case-insensitive).
 
     Raises:
-        Unsupported: there is none.
+        Unsupported: No planted bug has this id.
     """
-    found = ALL.get(id.upper())
-    if found is None:
+    match = ALL.get(id.upper())
+    if match is None:
         raise Unsupported(
-            f"no planted bug {id!r}; expected a bug of consensus: {', '.join(MUTANTS)}"
+            f"no planted bug {id!r}; expected one of these Raft bugs: {', '.join(MUTANTS)}"
         )
-    return found
+    return match
 
 
 @contextmanager
 def planted(id: str) -> Iterator[None]:
-    """Plant a mutant in this process for a while; an empty id plants nothing."""
+    """Return a context manager that patches a mutant (a deliberate bug) into this process.
+
+    An empty id applies no mutant.
+    """
     patch = Patch()
     try:
         if id:

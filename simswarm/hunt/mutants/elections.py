@@ -1,10 +1,11 @@
-"""Planted bugs of elections: votes, timers, and groups without a stable leader (group E).
+"""Planted bugs in Raft's leader election: voting, timers and leader stability (group E).
 
-`bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists invariants; at least one should be violated.
-`equivalent` explains why a bug can't be detected. PAPER is the Raft paper, THESIS is Ongaro's.
+`@bug` replaces the functions listed in `changes` with the decorated function, which receives the
+original as its first argument. `caught_by` lists the invariants that should detect the bug.
+`equivalent` explains why a bug can't be detected. PAPER is the Raft paper, THESIS is Ongaro's
+dissertation.
 
-Source: the reports named with each; PAPER 5.2, 5.4.1; THESIS 3.4, 3.6, 9.6.
+Source: the report linked from each bug; PAPER 5.2, 5.4.1; THESIS 3.4, 3.6, 9.6.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, then_set
+from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, set_attributes_after_call
 from simswarm.swarm.raft import Entry, Role, candidate, leader, quorum
 from simswarm.swarm.raft.messages import (
     AppendEntries,
@@ -62,7 +63,7 @@ def _refuse_vote(raft: Raft, message: RequestVote) -> None:
     rule="only a granted vote or a message from the leader resets the timer",
     report="https://github.com/hashicorp/raft/pull/609",
 )
-def _pre_vote_resets_timer(original: Any, raft: Raft, message: PreVote) -> None:
+def _reset_timer_on_pre_vote(original: Any, raft: Raft, message: PreVote) -> None:
     before = len(raft.messages)
     original(raft, message)
     for out in raft.messages[before:]:
@@ -72,9 +73,9 @@ def _pre_vote_resets_timer(original: Any, raft: Raft, message: PreVote) -> None:
 
 bug(
     "E12",
-    "a pre-vote request of a lower term gets no answer",
+    "a pre-vote request of a lower term gets no response",
     caught_by=NO_LEADER_ELECTED,
-    changes="swarm.raft.step._on_smaller_term",
+    changes="swarm.raft.step._on_stale_term_message",
     rule="a pre-vote request of a lower term is rejected with the present term",
     report="https://github.com/etcd-io/etcd/issues/8243",
 )(lambda original, raft, message: None if isinstance(message, PreVote) else original(raft, message))
@@ -84,11 +85,11 @@ bug(
     "E13",
     "an old leader doesn't learn of a higher term",
     caught_by=("members catch up", "progress", "a leader is elected"),
-    changes="swarm.raft.step._on_smaller_term",
+    changes="swarm.raft.step._on_stale_term_message",
     rule="with leader stickiness, a member in a higher term must answer the leader",
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
 )
-def _old_leader_is_not_told(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _skip_reply_to_stale_leader(original: Any, raft: Raft, message: RaftMessage) -> None:
     before = len(raft.messages)
     original(raft, message)
     kept = [
@@ -99,7 +100,7 @@ def _old_leader_is_not_told(original: Any, raft: Raft, message: RaftMessage) -> 
 
 bug(
     "E14",
-    "followers of a live leader vote",
+    "followers grant votes although their leader is alive",
     caught_by=(*UNSTABLE_LEADER, "a lease is exclusive"),
     changes="swarm.raft.raft.Raft.in_lease",
     rule="PAPER section 6; THESIS 4.2.3",
@@ -115,20 +116,20 @@ bug(
     rule="PAPER 5.2: randomized election timeouts",
     report="https://github.com/rethinkdb/rethinkdb/issues/6038",
 )
-def _election_timeout_is_constant(original: Any, raft: Raft, term: int) -> None:
+def _use_constant_election_timeout(original: Any, raft: Raft, term: int) -> None:
     original(raft, term)
     raft.election_timeout = raft.config.election_ticks
 
 
 @bug(
     "E18",
-    "a member that doesn't know yet that it is a voter refuses its vote",
+    "a learner that hasn't yet applied its own promotion refuses to vote",
     caught_by=NO_LEADER_ELECTED,
     changes="swarm.raft.follower.on_vote_request, swarm.raft.candidate.on_pre_vote",
-    rule="members vote whatever they know of the membership",
+    rule="members vote regardless of their view of the membership",
     report="https://github.com/etcd-io/raft/blob/main/testdata/campaign_learner_must_vote.txt",
 )
-def _learner_refuses(original: Any, raft: Raft, message: RequestVote | PreVote) -> None:
+def _refuse_vote_as_learner(original: Any, raft: Raft, message: RequestVote | PreVote) -> None:
     if raft.is_voter:
         original(raft, message)
     elif isinstance(message, RequestVote):
@@ -139,7 +140,7 @@ def _learner_refuses(original: Any, raft: Raft, message: RequestVote | PreVote) 
 
 bug(
     "E20",
-    "a leader that is told to campaign does so",
+    "a leader starts an election when asked to campaign",
     caught_by=("no impossible state (AssertionError)", *NO_LEADER_ELECTED),
     changes="swarm.raft.rawnode.RawNode.campaign",
     rule="PAPER fig. 2: followers start elections",
@@ -149,23 +150,23 @@ bug(
 
 bug(
     "E21",
-    "the same candidate asking again is refused",
+    "a repeated vote request from the same candidate is refused",
     caught_by=NO_LEADER_ELECTED,
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER fig. 2: votedFor is null or candidateId",
     report="https://github.com/ktoso/akka-raft/issues/29",
-    equivalent="a candidate of ours asks each voter once a term: there is no second request to "
-    "refuse. What the network doubles is refused after the grant, and a candidate counts a "
-    "voter's first answer; a refusal that overtakes its grant costs one candidacy, after which "
-    "time-outs are drawn again",
+    equivalent="a candidate asks each voter only once per term, so there is no second request to "
+    "refuse. A request duplicated by the network is refused after the grant, and a "
+    "candidate counts only a voter's first response. A refusal that overtakes its "
+    "grant costs one election, after which the timeouts are randomized again",
 )(lambda original, raft, message: (_refuse_vote if raft.vote else original)(raft, message))
 
 
 bug(
     "E29",
-    "a leader without contact to a majority goes on",
+    "a leader that has lost contact with a majority doesn't step down",
     caught_by=("progress", "a leader is elected", "members catch up"),
-    changes="swarm.raft.leader._hears_quorum",
+    changes="swarm.raft.leader._check_quorum_active",
     rule="THESIS 6.2: CheckQuorum",
     report="https://blog.cloudflare.com/a-byzantine-failure-in-the-real-world/",
 )(lambda *_: True)
@@ -176,9 +177,9 @@ bug(
     "a candidate ignores the leader of its term",
     caught_by=UNSTABLE_LEADER,
     changes="raft.step.RULES[CANDIDATE]",
-    rule="PAPER 5.2: a candidate that hears a leader of its term follows",
+    rule="PAPER 5.2: a candidate steps down on a message from its term's leader",
 )
-def _candidate_does_not_listen(patch: Patch) -> None:
+def _ignore_leader_as_candidate(patch: Patch) -> None:
     for kind in (AppendEntries, LeaderHeartbeat, InstallSnapshot, ReadProbe):
         patch.item(RULES[Role.CANDIDATE], kind, lambda *_: None)
 
@@ -187,7 +188,7 @@ bug(
     "E31",
     "pre-votes are granted against a live leader",
     caught_by=UNSTABLE_LEADER,
-    changes="swarm.raft.candidate._hears_a_leader",
+    changes="swarm.raft.candidate._has_recent_leader_contact",
     rule="THESIS 9.6: no pre-vote within an election timeout of the leader's last message",
 )(lambda *_: False)
 
@@ -198,17 +199,17 @@ bug(
     caught_by=NO_LEADER_ELECTED,
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER fig. 2: granting a vote resets the timer, refusing doesn't",
-)(then_set(election_elapsed=0))
+)(set_attributes_after_call(election_elapsed=0))
 
 
 @bug(
     "E33",
-    "a vote of an earlier term binds in later ones",
+    "a vote is not cleared when a new term begins",
     caught_by=(*NO_LEADER_ELECTED, "no impossible state (AssertionError)"),
     changes="swarm.raft.raft.Raft._reset",
     rule="PAPER fig. 2: a new term begins without a vote",
 )
-def _vote_binds_for_ever(original: Any, raft: Raft, term: int) -> None:
+def _keep_vote_in_new_term(original: Any, raft: Raft, term: int) -> None:
     vote = raft.vote
     original(raft, term)
     raft.vote = vote
@@ -235,7 +236,7 @@ WRONG_MAJORITY = ("elected by a majority", "election safety", "committed entries
     report="https://github.com/seaweedfs/raft/pull/9",
     rare=True,
 )
-def _vote_is_not_stored(original: Any, node: RawNode, *args: Any) -> HardState | None:
+def _skip_persisting_vote(original: Any, node: RawNode, *args: Any) -> HardState | None:
     state = original(node, *args)
     return HardState(state.term, 0, state.commit) if state else None
 
@@ -248,7 +249,7 @@ def _vote_is_not_stored(original: Any, node: RawNode, *args: Any) -> HardState |
     rule="term and vote are one record",
     report="https://github.com/hashicorp/raft/issues/661",
 )
-def _vote_and_term_are_two_writes(
+def _write_vote_and_term_separately(
     original: Any, wal: WriteAheadLog, entries: Sequence[Entry], hard: HardState | None
 ) -> None:
     before = wal._hard
@@ -265,18 +266,18 @@ bug(
     rule="PAPER 5.2: one vote a term",
     report="https://github.com/ktoso/akka-raft/issues/56",
     rare=True,
-)(then_set(vote=0))
+)(set_attributes_after_call(vote=0))
 
 
 @bug(
     "E05",
-    "replies are counted, not voters",
+    "duplicate replies from one voter count as separate votes",
     caught_by=(*WRONG_MAJORITY, "a leader is elected"),
     changes="swarm.raft.raft.Raft.record_vote",
     rule="PAPER 5.2: votes from a majority of servers",
     report="https://github.com/ktoso/akka-raft/issues/45",
 )
-def _replies_are_counted(_: Any, raft: Raft, voter: int, granted: bool) -> VoteResult:
+def _count_duplicate_votes(_: Any, raft: Raft, voter: int, granted: bool) -> VoteResult:
     raft.votes[voter + 1000 * len(raft.votes)] = granted
     yes = sum(raft.votes.values())
     return quorum.vote_result(yes, len(raft.votes) - yes, len(raft.membership.voters))
@@ -286,11 +287,11 @@ def _replies_are_counted(_: Any, raft: Raft, voter: int, granted: bool) -> VoteR
     "E06",
     "grants of earlier terms are counted",
     caught_by=WRONG_MAJORITY,
-    changes="swarm.raft.step._on_smaller_term",
+    changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/ktoso/akka-raft/issues/45",
 )
-def _old_grants_are_counted(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _count_votes_from_earlier_terms(original: Any, raft: Raft, message: RaftMessage) -> None:
     if isinstance(message, RequestVoteReply) and raft.role is Role.CANDIDATE:
         candidate.on_vote_reply(raft, message)
     else:
@@ -305,7 +306,7 @@ bug(
     rule="THESIS 9.6: a pre-vote changes no state",
     report="https://github.com/canonical/raft/issues/196",
     rare=True,
-)(then_set(vote=0))
+)(set_attributes_after_call(vote=0))
 
 
 @patched_bug(
@@ -316,7 +317,7 @@ bug(
     rule="THESIS 9.6: a pre-vote isn't a vote",
     report="https://github.com/canonical/raft/issues/196",
 )
-def _pre_votes_count_as_votes(patch: Patch) -> None:
+def _count_pre_votes_as_votes(patch: Patch) -> None:
     def mutant(raft: Raft, message: PreVoteReply) -> None:
         if raft.record_vote(message.source, message.granted) is VoteResult.WON:
             leader.start_leadership(raft)
@@ -334,18 +335,18 @@ def _count_all_votes(_: Any, votes: Mapping[int, bool], voters: tuple[int, ...])
     "learners are asked for votes, and counted",
     caught_by=WRONG_MAJORITY,
     changes="swarm.raft.raft.Raft.adopt",
-    also={"swarm.raft.quorum._tally": _count_all_votes},
+    also={"swarm.raft.quorum._tally_voter_set": _count_all_votes},
     rule="THESIS 4.2.1: non-voting members don't vote",
     report="https://github.com/etcd-io/etcd/pull/10864",
 )
-def _everybody_votes(original: Any, raft: Raft, membership: Membership) -> None:
+def _count_learner_votes(original: Any, raft: Raft, membership: Membership) -> None:
     original(raft, membership)
     raft.voter_peers = raft.peers
 
 
 bug(
     "E22",
-    "any log is up to date",
+    "every candidate's log is considered up to date",
     caught_by=WRONG_LEADERS,
     changes="swarm.raft.log.Log.is_up_to_date",
     rule="PAPER 5.4.1",
@@ -364,13 +365,13 @@ bug(
 
 @bug(
     "E24",
-    "a second vote in a term",
+    "a follower votes twice in one term",
     caught_by=UNSAFE_VOTES,
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER 5.2: one vote a term, first come first served",
     rare=True,
 )
-def _second_vote_in_a_term(original: Any, raft: Raft, message: RequestVote) -> None:
+def _vote_twice_in_one_term(original: Any, raft: Raft, message: RequestVote) -> None:
     if raft.role is Role.FOLLOWER:
         raft.vote = 0
     original(raft, message)
@@ -383,7 +384,7 @@ def _second_vote_in_a_term(original: Any, raft: Raft, message: RequestVote) -> N
     changes="swarm.raft.raft.Raft.become_candidate",
     rule="PAPER 5.2: a candidate increments its term",
 )
-def _term_stays(original: Any, raft: Raft) -> None:
+def _campaign_without_incrementing_term(original: Any, raft: Raft) -> None:
     original(raft)
     if raft.term > 1:
         raft.term -= 1
@@ -391,12 +392,14 @@ def _term_stays(original: Any, raft: Raft) -> None:
 
 @bug(
     "E26",
-    "a candidate's own vote isn't durable when it asks for others",
+    "a candidate requests votes before its own vote is durable",
     caught_by=UNSAFE_VOTES,
     changes="swarm.raft.raft.Raft.send_durable",
     rule="PAPER fig. 2: persistent state before RPCs",
 )
-def _own_vote_is_not_waited_for(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _request_votes_before_own_vote_is_durable(
+    original: Any, raft: Raft, message: RaftMessage
+) -> None:
     if isinstance(message, RequestVote):
         raft.send(message)
     else:
@@ -405,12 +408,12 @@ def _own_vote_is_not_waited_for(original: Any, raft: Raft, message: RaftMessage)
 
 @bug(
     "E27",
-    "a candidate votes for another one too",
+    "a candidate also votes for a rival candidate",
     caught_by=UNSAFE_VOTES,
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER 5.2: a candidate votes for itself",
 )
-def _candidate_votes_for_another(original: Any, raft: Raft, message: RequestVote) -> None:
+def _vote_for_rival_candidate(original: Any, raft: Raft, message: RequestVote) -> None:
     if raft.role is Role.CANDIDATE:
         raft.vote = 0
     original(raft, message)
@@ -423,14 +426,14 @@ def _candidate_votes_for_another(original: Any, raft: Raft, message: RequestVote
     changes="swarm.raft.candidate.on_vote_reply",
     rule="PAPER 5.2: votes granted",
 )
-def _refusals_count(_: Any, raft: Raft, message: RequestVoteReply) -> None:
+def _count_refusals_as_votes(_: Any, raft: Raft, message: RequestVoteReply) -> None:
     if raft.record_vote(message.source, True) is VoteResult.WON:
         leader.start_leadership(raft)
 
 
 bug(
     "R07",
-    "half of an even number is a majority",
+    "exactly half of the voters counts as a majority",
     caught_by=WRONG_MAJORITY,
     changes="swarm.raft.quorum.majority",
     rule="PAPER 5.2: more than half",

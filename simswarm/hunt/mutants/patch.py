@@ -1,18 +1,18 @@
-"""Plants a bug: replaces functions of modules and classes, and puts them back.
+"""Monkey-patching helpers that plant a bug by replacing functions, and restore them afterwards.
 
-    @bug("R18", "rejections are ignored", changes="swarm.raft.leader._on_rejection", …)
+    @bug("R18", "rejections are ignored", changes="swarm.raft.leader._on_append_rejected", …)
     def _rejection_is_ignored(original, raft, message, progress): ...
 
 The decorated function takes the place of the one that `changes` names. A bug that needs more than
 that is a `patched_bug`: its function gets a `Patch`. A planted bug acts on the whole process:
 searches plant it in their workers, never in the calling process.
 
-Most bugs are always wrong. A *rare* one is wrong about once in a hundred calls. Which calls is a
-function of the member's state, so that a run repeats exactly.
+Most bugs affect every call. A *rare* bug affects about one call in a hundred. The affected calls
+are a function of the member's state, so runs stay deterministic.
 
 Invariants:
-    I1. After `with planted(id)` everything is as before, even if an exception ends the block.
-    I2. A planted bug remembers nothing from one run to the next.
+    I1. Leaving `with planted(id)` restores all originals, even after an exception.
+    I2. A planted bug keeps no state between runs.
 """
 
 from __future__ import annotations
@@ -30,20 +30,23 @@ from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raft.step import RULES
 
 RARE = "-RARE"
-"""Ends the id of a bug that shows once in a hundred calls."""
+"""The id suffix of a bug that affects only one call in a hundred."""
 _ONE_IN = 100
 _pack = Struct("<9q").pack
 _ABSENT = object()
 
 
 class Patch:
-    """Replaced attributes, with the values to restore."""
+    """A set of monkey patches, with the original values needed to undo them."""
 
     def __init__(self) -> None:
         self._undo: list[tuple[Any, Any, Any, bool]] = []
 
     def attribute(self, owner: Any, name: str, value: Any) -> None:
-        """Replace an attribute of a module or class, also in Raft's tables of rules."""
+        """Monkey-patch an attribute of a module or class.
+
+        References to the original value in Raft's message dispatch tables are replaced too.
+        """
         original = owner.__dict__[name]
         self._undo.append((owner, name, original, False))
         setattr(owner, name, value)
@@ -52,17 +55,17 @@ class Patch:
                 self.item(rules, message, value)
 
     def item(self, table: Mapping[Any, Any], key: Any, value: Any) -> None:
-        """Replace an entry of a table, or add one."""
+        """Set `table[key]` to `value`, and remember the previous state for `undo`."""
         self._undo.append((table, key, table.get(key, _ABSENT), True))
         cast("MutableMapping[Any, Any]", table)[key] = value
 
     def absorb(self, other: Patch) -> None:
-        """Put back with this one what the other one has replaced."""
+        """Take over the undo log of another patch, so that `undo` reverts both."""
         self._undo += other._undo
         other._undo = []
 
     def undo(self) -> None:
-        """Put everything back, the last first."""
+        """Restore the original attributes and table entries, in reverse order."""
         while self._undo:
             owner, name, value, is_item = self._undo.pop()
             if not is_item:
@@ -74,26 +77,30 @@ class Patch:
 
 
 class RarePatch(Patch):
-    """Plants functions that are wrong only now and then; their first argument is a member's Raft,
-    its log or its node."""
+    """A patch whose buggy functions replace the originals in about one call in a hundred.
+
+    The first argument of a patched function must be a member's `Raft`, `Log` or `RawNode`.
+    """
 
     def attribute(self, owner: Any, name: str, value: Any) -> None:
-        """Replace a function by one that is mostly the right one."""
-        super().attribute(owner, name, _seldom(value, owner.__dict__[name]))
+        """Replace a function with a wrapper that only occasionally calls the buggy version."""
+        super().attribute(owner, name, _wrap_as_rare(value, owner.__dict__[name]))
 
 
-def _seldom(wrong: Callable[..., Any], original: Callable[..., Any]) -> Callable[..., Any]:
-    def mostly_right(*args: Any, **named: Any) -> Any:
-        rule = wrong if _is_rare_call(args[0]) else original
-        return rule(*args, **named)
+def _wrap_as_rare(
+    buggy_function: Callable[..., Any], original: Callable[..., Any]
+) -> Callable[..., Any]:
+    def dispatch(*args: Any, **kwargs: Any) -> Any:
+        rule = buggy_function if _should_trigger_rare_bug(args[0]) else original
+        return rule(*args, **kwargs)
 
-    return mostly_right
+    return dispatch
 
 
-def _is_rare_call(subject: Any) -> bool:
-    raft = subject.raft if isinstance(subject, RawNode) else subject
+def _should_trigger_rare_bug(instance: Any) -> bool:
+    raft = instance.raft if isinstance(instance, RawNode) else instance
     log = raft.log if isinstance(raft, Raft) else raft
-    assert isinstance(log, Log), "a rare bug is one of a member's Raft or log"
+    assert isinstance(log, Log), "a rare bug must patch a function of Raft, Log or RawNode"
     state = [log.last_index, log.last_term, log.committed, log.submitted_index, log.persisted]
     if isinstance(raft, Raft):
         state += [raft.id, raft.term, raft.ticks, raft.election_elapsed]
@@ -106,34 +113,32 @@ Plant = Callable[[Patch], None]
 
 
 class Mutant(Value, frozen=True):
-    """One planted bug."""
+    """A deliberately injected bug (a mutant), and the invariants that should detect it."""
 
     id: str
-    """As in the catalogue of consensus bugs; a suffix tells variants apart."""
+    """The id from the catalogue of consensus bugs; variants have a suffix."""
     mutation: str
-    """The bug, in one sentence."""
+    """A one-sentence description of the bug."""
     caught_by: tuple[str, ...]
-    """The invariants of which one should be the first to be found broken."""
+    """The invariants that should detect the bug: the first violation should be among them."""
     plant: Plant
     equivalent: str = ""
-    """The reason why no run can differ from the correct code; empty for bugs that can be found."""
+    """For an equivalent mutant, the reason why it can't be detected; otherwise empty."""
     changes: str = ""
-    """The module and name of the code that it changes."""
+    """The dotted path of the code that the bug replaces."""
     rule: str = ""
-    """The rule of Raft that this breaks: a section of the Raft paper or thesis, or a rule's
-    name."""
+    """The Raft rule that the bug breaks, often as a section of the Raft paper or thesis."""
     report: str = ""
-    """A public report of such a bug; empty where none is known."""
+    """The URL of a public report of such a bug; empty if none is known."""
 
     @property
     def is_safety(self) -> bool:
-        """True if it breaks something that must hold at every moment; else the group doesn't
-        recover, or clients wait."""
+        """True if the bug violates a safety property, False if it violates liveness."""
         return self.caught_by[0] not in LIVENESS
 
     @property
     def is_rare(self) -> bool:
-        """True if it is wrong only now and then."""
+        """True if the bug affects only about one call in a hundred."""
         return self.id.endswith(RARE)
 
 
@@ -154,32 +159,36 @@ LIVENESS = (
     "election timeouts start elections",
     "pre-votes are answered",
 )
-"""Invariants about progress: they are checked after the faults, or concern election timeouts."""
+"""The names of the liveness invariants; all other invariants are safety properties."""
 
 
 ALL: dict[str, Mutant] = {}
 """Every mutant, by its id."""
 
 
-def _add(mutant: Mutant) -> None:
-    assert mutant.id not in ALL, "an id is one mutant's"
+def _register_mutant(mutant: Mutant) -> None:
+    assert mutant.id not in ALL, f"duplicate mutant id {mutant.id}"
     ALL[mutant.id] = mutant
 
 
 def patched_bug(
     id: str, mutation: str, *, rare: bool = False, **fields: Any
 ) -> Callable[[Plant], Plant]:
-    """Define a bug that the decorated function plants. With `rare` there is a second one that is
-    seldom wrong."""
+    """Register a mutant whose decorated function applies it through a `Patch`.
 
-    def take(plant: Plant) -> Plant:
-        _add(Mutant(id, mutation, plant=plant, **fields))
+    With `rare`, also register a variant that affects about one call in a hundred.
+    """
+
+    def decorator(plant: Plant) -> Plant:
+        _register_mutant(Mutant(id, mutation, plant=plant, **fields))
         if rare:
-            seldom = f"one time in {_ONE_IN}, {mutation}"
-            _add(Mutant(id + RARE, seldom, plant=_rarely(plant), **fields))
+            rare_variant = f"one time in {_ONE_IN}, {mutation}"
+            _register_mutant(
+                Mutant(id + RARE, rare_variant, plant=_make_rare_variant(plant), **fields)
+            )
         return plant
 
-    return take
+    return decorator
 
 
 def bug(
@@ -190,50 +199,55 @@ def bug(
     also: Mapping[str, Callable[..., Any]] | None = None,
     **fields: Any,
 ) -> Callable[[Any], Any]:
-    """Define a bug that replaces the function named by `changes` (or several, separated by commas)
-    by the decorated one, which gets the original as its first argument. `also` replaces further
-    functions in the same way, each by its own."""
+    """Register a mutant that replaces existing functions with the decorated function.
 
-    def take(wrong: Callable[..., Any]) -> Callable[..., Any]:
+    `changes` is the dotted path of the function to replace, or several paths separated by commas.
+    The replacement receives the original function as its first argument. `also` maps the paths of
+    further functions to their own replacements.
+    """
+
+    def decorator(buggy: Callable[..., Any]) -> Callable[..., Any]:
         def plant(patch: Patch) -> None:
-            replacements = {**dict.fromkeys(changes.split(", "), wrong), **(also or {})}
+            replacements = {**dict.fromkeys(changes.split(", "), buggy), **(also or {})}
             for place, replacement in replacements.items():
                 _replace_function(patch, replacement, *place.rsplit(".", 1))
 
         patched_bug(id, mutation, changes=changes, **fields)(plant)
-        return wrong
+        return buggy
 
-    return take
+    return decorator
 
 
-def then_set(**values: Any) -> Callable[..., Any]:
-    """Return a wrong function that calls the right one, and then sets attributes of its subject."""
+def set_attributes_after_call(**values: Any) -> Callable[..., Any]:
+    """Return a replacement that calls the original, then sets `values` on its first argument."""
 
-    def wrong(original: Any, subject: Any, *args: Any, **named: Any) -> Any:
-        output = original(subject, *args, **named)
+    def buggy(original: Any, instance: Any, *args: Any, **kwargs: Any) -> Any:
+        output = original(instance, *args, **kwargs)
         for name, value in values.items():
-            setattr(subject, name, value)
+            setattr(instance, name, value)
         return output
 
-    return wrong
+    return buggy
 
 
-def _replace_function(patch: Patch, wrong: Callable[..., Any], owner: str, name: str) -> None:
+def _replace_function(
+    patch: Patch, buggy_function: Callable[..., Any], owner: str, name: str
+) -> None:
     where = resolve_name(f"simswarm.{owner}")
     original = where.__dict__[name]
 
-    def mutant(*args: Any, **named: Any) -> Any:
-        return wrong(original, *args, **named)
+    def mutant(*args: Any, **kwargs: Any) -> Any:
+        return buggy_function(original, *args, **kwargs)
 
     patch.attribute(where, name, property(mutant) if type(original) is property else mutant)
 
 
-def _rarely(plant: Plant) -> Plant:
+def _make_rare_variant(plant: Plant) -> Plant:
     def plant_rarely(patch: Patch) -> None:
-        seldom = RarePatch()
+        rare_variant = RarePatch()
         try:
-            plant(seldom)
+            plant(rare_variant)
         finally:
-            patch.absorb(seldom)
+            patch.absorb(rare_variant)
 
     return plant_rarely

@@ -1,10 +1,10 @@
 """Planted bugs in Raft's log replication, commit rules and flow control (group R).
 
-`bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists invariants; at least one should be violated.
+`@bug` replaces the functions listed in `changes` with the decorated function, which receives the
+original as its first argument. `caught_by` lists the invariants that should detect the bug.
 `equivalent` explains why a bug can't be detected. PAPER is the Raft paper (Ongaro and Ousterhout).
 
-Source: the reports named with each; PAPER 5.3, 5.4, figures 2 and 8; etcd-io/raft tracker/.
+Source: the report linked from each bug; PAPER 5.3, 5.4, figures 2 and 8; etcd-io/raft tracker/.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ ASSERTION_FAILS = ("no impossible state (AssertionError)",)
     "R05",
     "stale rejections move a follower's progress back",
     caught_by=(*ASSERTION_FAILS, *STALLED),
-    changes="swarm.raft.leader._on_rejection",
+    changes="swarm.raft.leader._on_append_rejected",
     rule="a stale rejection changes nothing",
     report="https://github.com/etcd-io/etcd/pull/1207",
 )
-def _any_rejection_counts(
+def _accept_stale_rejections(
     _: Any, raft: Raft, message: AppendEntriesReply, progress: Progress
 ) -> None:
     progress.next = min(message.hint_index, raft.log.last_index) + 1
@@ -62,7 +62,7 @@ bug(
     "no probe is sent while the window is full",
     caught_by=STALLED,
     changes="swarm.raft.leader._send_append",
-    rule="a full window still probes at each heartbeat's answer",
+    rule="with a full in-flight window, each heartbeat response still triggers a probe",
     report="https://github.com/etcd-io/etcd/pull/7042",
 )(
     lambda original, raft, peer, progress: (
@@ -73,16 +73,19 @@ bug(
 
 @bug(
     "R13",
-    "an append without entries names the wrong previous one",
+    "an empty append has the wrong previous log index",
     caught_by=STALLED,
     changes="swarm.raft.leader._send_append",
     rule="PAPER fig. 2: prevLogIndex precedes the new entries",
     report="https://github.com/mofa-org/mofa/issues/1126",
-    equivalent="nothing of ours rests on such an append being taken: heartbeats have no previous "
-    "entry and repeat the commit index, and the probe of a full window does its work by being "
-    "refused or answered alike. Its refusal names an index the leader doesn't have, and is dropped",
+    equivalent="this implementation doesn't depend on empty appends being accepted: heartbeats "
+    "have no previous entry and repeat the commit index, and the probe of a full "
+    "window works whether it is accepted or rejected. The rejection names an index "
+    "that the leader doesn't have, and is dropped",
 )
-def _empty_append_is_refused(original: Any, raft: Raft, peer: int, progress: Progress) -> bool:
+def _send_empty_append_with_wrong_index(
+    original: Any, raft: Raft, peer: int, progress: Progress
+) -> bool:
     log = raft.log
     if progress.paused or progress.next <= log.last_index:
         return bool(original(raft, peer, progress))
@@ -95,11 +98,11 @@ def _empty_append_is_refused(original: Any, raft: Raft, peer: int, progress: Pro
     "R15",
     "after a rejection the leader goes back one entry",
     caught_by=("few probes per term", *STALLED),
-    changes="swarm.raft.leader._on_rejection",
-    rule="PAPER 5.3, end: one probe a term, not one an entry",
+    changes="swarm.raft.leader._on_append_rejected",
+    rule="PAPER 5.3, end: backtrack by one term per rejection, not by one entry",
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
 )
-def _one_entry_at_a_time(
+def _backtrack_one_entry_per_rejection(
     _: Any, raft: Raft, message: AppendEntriesReply, progress: Progress
 ) -> None:
     if progress.on_rejected(message.index, message.index - 1):
@@ -110,20 +113,22 @@ bug(
     "R18",
     "rejections are ignored",
     caught_by=STALLED,
-    changes="swarm.raft.leader._on_rejection",
+    changes="swarm.raft.leader._on_append_rejected",
     rule="PAPER fig. 2: on inconsistency decrement nextIndex and retry",
 )(lambda *_: None)
 
 
 @bug(
     "R19",
-    "heartbeat answers renew nothing",
+    "heartbeat responses don't trigger retransmission",
     caught_by=STALLED,
     changes="swarm.raft.leader.on_heartbeat_reply",
     rule="PAPER 5.3: retries indefinitely",
 )
-def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbeatReply) -> None:
-    raft.progress[message.source].heard = raft.ticks
+def _skip_retransmission_on_heartbeat_response(
+    _: Any, raft: Raft, message: LeaderHeartbeatReply
+) -> None:
+    raft.progress[message.source].last_contact = raft.ticks
 
 
 @bug(
@@ -133,7 +138,7 @@ def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbea
     changes="swarm.raft.leader._send_heartbeats",
     rule="PAPER fig. 2: leaderCommit in heartbeats too",
 )
-def _heartbeat_without_commit(_: Any, raft: Raft) -> None:
+def _send_heartbeat_without_commit_index(_: Any, raft: Raft) -> None:
     for peer in raft.peers:
         raft.send(LeaderHeartbeat(raft.term, raft.id, peer, 0))
 
@@ -160,14 +165,14 @@ WRONG_COMMITS = (
 
 @bug(
     "R01",
-    "a stale append truncates",
+    "a stale append truncates the follower's log",
     caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
     changes="swarm.raft.log.Log.merge",
-    rule="PAPER fig. 2, AppendEntries 3: only an entry that conflicts",
+    rule="PAPER fig. 2, AppendEntries 3: truncate only at a conflicting entry",
     report="https://github.com/ktoso/akka-raft/issues/66",
     rare=True,
 )
-def _stale_append_truncates(original: Any, log: Log, entries: Sequence[Entry]) -> None:
+def _truncate_log_on_stale_append(original: Any, log: Log, entries: Sequence[Entry]) -> None:
     if entries and log.committed < entries[0].index <= log.last_index:
         log._truncate(entries[0].index)
     original(log, entries)
@@ -180,7 +185,7 @@ def _stale_append_truncates(original: Any, log: Log, entries: Sequence[Entry]) -
     changes="swarm.raft.follower.on_append",
     rule="PAPER fig. 2, AppendEntries 2",
 )
-def _previous_is_not_compared(original: Any, raft: Raft, message: AppendEntries) -> None:
+def _skip_previous_entry_check(original: Any, raft: Raft, message: AppendEntries) -> None:
     term = raft.log.term_at(message.previous_index)
     if term is not None:
         message = replace(message, previous_term=term)
@@ -194,13 +199,14 @@ def _previous_is_not_compared(original: Any, raft: Raft, message: AppendEntries)
     changes="swarm.raft.follower.on_append",
     rule="PAPER fig. 2, AppendEntries 5: the last new entry",
     report="https://github.com/atomix/copycat/issues/265",
-    equivalent="it needs a matching append behind whose entries another leader's are left. The "
-    "first append of a leader that matches begins exactly where the logs part: the hint on a "
-    "rejection skips only what can't match, on both sides, and stale rejections count for "
-    "nothing. It brings the entry that stands there in the leader's log (its no-op at least), "
-    "and what differs goes. After it, all that the follower holds is this leader's",
+    equivalent="the bug needs a matching append that is followed by another leader's entries. "
+    "But a leader's first matching append begins exactly where the logs diverge: "
+    "rejection hints skip only entries that can't match, and stale rejections are "
+    "ignored. That append carries the leader's entry at that index (at least its "
+    "no-op), which truncates the conflicting suffix. From then on, all of the "
+    "follower's entries are this leader's",
 )
-def _commit_to_own_last(original: Any, raft: Raft, message: AppendEntries) -> None:
+def _commit_up_to_own_last_index(original: Any, raft: Raft, message: AppendEntries) -> None:
     original(raft, message)
     log = raft.log
     if log.term_at(message.previous_index) == message.previous_term:
@@ -209,16 +215,16 @@ def _commit_to_own_last(original: Any, raft: Raft, message: AppendEntries) -> No
 
 @bug(
     "R04",
-    "an acknowledgement names the own last entry",
+    "a follower acknowledges its last index instead of the appended entries",
     caught_by=WRONG_LOGS,
-    changes="swarm.raft.follower._acknowledge",
-    rule="a success covers the entries of this message",
+    changes="swarm.raft.follower._acknowledge_append",
+    rule="a successful response acknowledges only the entries of its request",
     report="https://github.com/microsoft/CCF/pull/6001",
-    equivalent="as R03: what lies beyond an append that matches is this leader's. What an old "
-    "message or an old snapshot is answered with (the commit index) comes after such an append, "
-    "because a leader's first one stands at or above everything that is committed",
+    equivalent="as in R03, all entries after a matching append are this leader's. Old messages "
+    "and snapshots are acknowledged with the commit index, which follows such an "
+    "append, because a leader's first append is at or above every committed entry",
 )
-def _acknowledge_own_last(_: Any, raft: Raft, source: int, index: int) -> None:
+def _acknowledge_own_last_index(_: Any, raft: Raft, source: int, index: int) -> None:
     raft.send_durable(AppendEntriesReply(raft.term, raft.id, source, raft.log.last_index))
 
 
@@ -231,7 +237,7 @@ def _acknowledge_own_last(_: Any, raft: Raft, source: int, index: int) -> None:
     report="https://github.com/etcd-io/raft/blob/main/log.go",
     rare=True,
 )
-def _old_terms_are_counted(_: Any, raft: Raft) -> None:
+def _commit_entries_of_earlier_terms(_: Any, raft: Raft) -> None:
     index = quorum.committed_index([progress.match for progress in raft.voting])
     if raft.outgoing_voting:
         index = min(
@@ -243,18 +249,18 @@ def _old_terms_are_counted(_: Any, raft: Raft) -> None:
 
 @bug(
     "R11",
-    "entries that are cut off stay where they were",
+    "truncated entries remain in the in-memory log",
     caught_by=(*WRONG_LOGS, *ASSERTION_FAILS, "members catch up", "progress"),
     changes="swarm.raft.log.Log._truncate",
     rule="cached indexes are truncated with the log",
     report="https://github.com/cockroachdb/cockroach/pull/63475",
 )
-def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
+def _keep_truncated_entries(_: Any, log: Log, index: int) -> None:
     kept = log.last_index = index - 1
     log.submitted_index = min(log.submitted_index, kept)
     log.persisted = min(log.persisted, kept)
     for write in log._writes:
-        write.proves = min(write.proves, kept)
+        write.durable_index = min(write.durable_index, kept)
 
 
 @bug(
@@ -265,31 +271,31 @@ def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
     rule="a heartbeat's commit index is at most the follower's match index",
     report="https://github.com/etcd-io/etcd/issues/13509",
 )
-def _heartbeat_with_uncapped_commit(_: Any, raft: Raft) -> None:
+def _send_heartbeat_with_uncapped_commit_index(_: Any, raft: Raft) -> None:
     for peer in raft.peers:
         raft.send(LeaderHeartbeat(raft.term, raft.id, peer, raft.log.committed))
 
 
 @bug(
     "R17",
-    "a conflicting entry stays",
+    "a conflicting entry is not deleted",
     caught_by=WRONG_LOGS,
     changes="swarm.raft.log.Log.merge",
-    rule="PAPER fig. 2, AppendEntries 3: delete what conflicts",
+    rule="PAPER fig. 2, AppendEntries 3: delete conflicting entries",
 )
-def _conflict_stays(original: Any, log: Log, entries: Sequence[Entry]) -> None:
+def _keep_conflicting_entry(original: Any, log: Log, entries: Sequence[Entry]) -> None:
     original(log, [entry for entry in entries if entry.index > log.last_index])
 
 
 @bug(
     "R20",
-    "one acknowledgement commits",
+    "a single acknowledgement commits an entry",
     caught_by=WRONG_COMMITS,
     changes="swarm.raft.leader.maybe_commit",
     rule="PAPER 5.3: a majority",
     rare=True,
 )
-def _one_acknowledgement_commits(_: Any, raft: Raft) -> None:
+def _commit_on_first_acknowledgement(_: Any, raft: Raft) -> None:
     index = max(progress.match for progress in raft.progress.values())
     if index > raft.log.committed and raft.log.term_at(index) == raft.term:
         raft.log.commit_to(index)
@@ -298,12 +304,12 @@ def _one_acknowledgement_commits(_: Any, raft: Raft) -> None:
 
 @bug(
     "R21",
-    "appends of earlier terms are taken",
+    "appends from earlier terms are accepted",
     caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
-    changes="swarm.raft.step._on_smaller_term",
+    changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER fig. 2, AppendEntries 1",
 )
-def _old_appends_are_taken(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _accept_stale_appends(original: Any, raft: Raft, message: RaftMessage) -> None:
     rule = RULES[raft.role].get(type(message))
     if isinstance(message, AppendEntries) and rule is not None:
         rule(raft, message)
@@ -315,12 +321,12 @@ def _old_appends_are_taken(original: Any, raft: Raft, message: RaftMessage) -> N
     "R22",
     "acknowledgements of earlier terms are counted",
     caught_by=(*WRONG_COMMITS, *WRONG_LOGS, *ASSERTION_FAILS),
-    changes="swarm.raft.step._on_smaller_term",
+    changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/etcd-io/raft/blob/main/testdata/"
     "async_storage_writes_append_aba_race.txt",
 )
-def _old_acknowledgements_count(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _count_stale_acknowledgements(original: Any, raft: Raft, message: RaftMessage) -> None:
     if isinstance(message, AppendEntriesReply) and raft.role is Role.LEADER:
         if message.source in raft.progress:
             leader.on_append_reply(raft, message)
@@ -335,7 +341,7 @@ def _old_acknowledgements_count(original: Any, raft: Raft, message: RaftMessage)
     changes="swarm.raft.progress.Progress.on_sent",
     rule="PAPER fig. 2: matchIndex is known to be replicated",
 )
-def _sent_counts_as_held(original: Any, progress: Progress, entries: int) -> None:
+def _count_sent_entries_as_replicated(original: Any, progress: Progress, entries: int) -> None:
     original(progress, entries)
     if entries and progress.inflight:
         progress.on_acknowledged(progress.inflight[-1])

@@ -1,9 +1,9 @@
-"""Planted bugs of compaction and snapshots (group N), by which a hunt shows that it finds bugs.
+"""Planted bugs in Raft's log compaction and snapshots (group N).
 
-`bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists invariants; at least one should be violated.
+`@bug` replaces the functions listed in `changes` with the decorated function, which receives the
+original as its first argument. `caught_by` lists the invariants that should detect the bug.
 
-Source: the reports named with each; PAPER section 7; THESIS 5; etcd-io/raft raft.go (restore).
+Source: the report linked from each bug; PAPER section 7; THESIS 5; etcd-io/raft raft.go (restore).
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raftmember.group import Capture
 from simswarm.swarm.raftmember.snapshots import (
     Snapshotter,
-    _Origin,
-    snapshot_name,
-    snapshot_records,
+    _SnapshotOrigin,
+    encode_snapshot_records,
+    snapshot_file_name,
 )
 
 ASSERTION_FAILS = "no impossible state (AssertionError)"
-LOST = (
+DATA_LOSS = (
     "committed entries are durable",
     "state machine safety",
     "leader completeness",
@@ -54,7 +54,7 @@ WRONG_STATES = (
     "applied entries match the log",
     "linearizable",
     "state machine safety",
-    *LOST,
+    *DATA_LOSS,
 )
 WRONG_MEMBERS = (
     "members agree on the configuration",
@@ -64,31 +64,31 @@ WRONG_MEMBERS = (
     "members catch up",
 )
 STALLED = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
-LARGEST = 256
-"""Bytes of snapshot data that the bug N11 lets through."""
+MAX_SNAPSHOT_BYTES = 256
+"""The size of the largest snapshot that is still sent with bug N11."""
 
 
-def _install(raft: Raft, message: InstallSnapshot) -> None:
+def _install_snapshot(raft: Raft, message: InstallSnapshot) -> None:
     snapshot = raft.snapshot = raft.pending_snapshot = message.snapshot
     raft.log.restore(snapshot)
     raft.adopt(snapshot.membership)
-    raft.rare_output_due = True
-    follower._acknowledge(raft, message.source, snapshot.index)
+    raft.needs_slow_path = True
+    follower._acknowledge_append(raft, message.source, snapshot.index)
 
 
 @bug(
     "N01",
     "a snapshot discards the whole log, even the entries after it",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.follower.on_snapshot",
-    rule="PAPER fig. 13, InstallSnapshot 6: keep what follows it",
+    rule="PAPER fig. 13, InstallSnapshot 6: keep the entries after the snapshot",
     report="https://github.com/camunda/camunda/issues/6092",
 )
-def _snapshot_drops_what_follows(original: Any, raft: Raft, message: InstallSnapshot) -> None:
+def _discard_entries_after_snapshot(original: Any, raft: Raft, message: InstallSnapshot) -> None:
     log, snapshot = raft.log, message.snapshot
     if log.committed < snapshot.index and log.term_at(snapshot.index) == snapshot.term:
-        follower.hear_leader(raft, message.source)
-        _install(raft, message)
+        follower.record_leader_contact(raft, message.source)
+        _install_snapshot(raft, message)
     else:
         original(raft, message)
 
@@ -96,12 +96,12 @@ def _snapshot_drops_what_follows(original: Any, raft: Raft, message: InstallSnap
 @bug(
     "N02",
     "conflicting entries stay in the log after a snapshot",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.log.Log.restore",
     rule="PAPER fig. 13, InstallSnapshot 7: discard the entire log",
     report="https://github.com/databendlabs/openraft/pull/753",
 )
-def _snapshot_keeps_what_conflicts(original: Any, log: Log, snapshot: Snapshot) -> None:
+def _keep_conflicting_entries_after_snapshot(original: Any, log: Log, snapshot: Snapshot) -> None:
     behind = log.entries(snapshot.index + 1) if log.last_index > snapshot.index else ()
     persisted = log.persisted
     original(log, snapshot)
@@ -119,7 +119,7 @@ def _snapshot_keeps_what_conflicts(original: Any, log: Log, snapshot: Snapshot) 
     rule="PAPER section 7: the latest configuration is in the snapshot",
     report="https://github.com/moby/swarmkit/issues/217",
 )
-def _snapshot_without_membership(patch: Patch) -> None:
+def _store_initial_membership_in_snapshots(patch: Patch) -> None:
     make, begin = RawNode.make_snapshot, Snapshotter.begin
 
     def first(raft: Raft) -> Membership:
@@ -142,18 +142,18 @@ def _snapshot_without_membership(patch: Patch) -> None:
 @bug(
     "N05",
     "a compacted log accepts an append at index 0",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.follower.on_append",
-    rule="PAPER fig. 2, AppendEntries 2: also at index 0",
+    rule="PAPER fig. 2, AppendEntries 2: the consistency check applies at index 0 too",
     report="https://github.com/RedisLabs/raft/issues/49",
 )
-def _beginning_always_matches(original: Any, raft: Raft, message: AppendEntries) -> None:
+def _accept_any_append_at_index_zero(original: Any, raft: Raft, message: AppendEntries) -> None:
     if message.previous_index == 0 and message.entries and raft.log.compacted_index > 0:
-        follower.hear_leader(raft, message.source)
+        follower.record_leader_contact(raft, message.source)
         for entry in message.entries:
             after = raft.log.last_index + 1
             raft.log.append(replace(entry, index=after))
-        follower._acknowledge(raft, message.source, len(message.entries))
+        follower._acknowledge_append(raft, message.source, len(message.entries))
     else:
         original(raft, message)
 
@@ -161,7 +161,7 @@ def _beginning_always_matches(original: Any, raft: Raft, message: AppendEntries)
 bug(
     "N06",
     "the term of the last compacted entry is forgotten",
-    caught_by=(*LOST, *STALLED),
+    caught_by=(*DATA_LOSS, *STALLED),
     changes="swarm.raft.log.Log.term_at",
     rule="PAPER section 7: last included term",
     report="https://github.com/hashicorp/raft/issues/86",
@@ -170,9 +170,9 @@ bug(
 
 bug(
     "N07",
-    "a leader waits for ever for the reply to a lost snapshot",
+    "a leader waits indefinitely for the reply to a lost snapshot",
     caught_by=STALLED,
-    changes="swarm.raft.leader._snapshot_overdue, swarm.raft.leader.report_snapshot",
+    changes="swarm.raft.leader._maybe_expire_snapshot, swarm.raft.leader.report_snapshot",
     rule="after a failed snapshot the follower is probed",
     report="https://github.com/etcd-io/etcd/issues/10225",
 )(lambda *_: False)
@@ -183,16 +183,16 @@ bug(
     "an old snapshot replaces a newer state",
     caught_by=WRONG_STATES,
     changes="swarm.raft.follower.on_snapshot",
-    rule="PAPER section 7: a snapshot of a prefix is no news",
+    rule="PAPER section 7: a snapshot that covers only committed entries is ignored",
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
 )
-def _old_snapshot_is_taken(original: Any, raft: Raft, message: InstallSnapshot) -> None:
+def _install_stale_snapshot(original: Any, raft: Raft, message: InstallSnapshot) -> None:
     log, snapshot = raft.log, message.snapshot
     if snapshot.index < log.committed:
         log.committed = log.applied = min(log.applied, snapshot.index)
         log.persisted = min(log.persisted, snapshot.index)
         log.committed -= 1
-        _install(raft, message)
+        _install_snapshot(raft, message)
     else:
         original(raft, message)
 
@@ -200,17 +200,17 @@ def _old_snapshot_is_taken(original: Any, raft: Raft, message: InstallSnapshot) 
 @bug(
     "N10",
     "a leader's snapshot is written in place, in two writes",
-    caught_by=("no impossible state (StorageCorrupt)", *LOST),
-    changes="swarm.raftmember.snapshots.Snapshotter._write",
+    caught_by=("no impossible state (StorageCorrupt)", *DATA_LOSS),
+    changes="swarm.raftmember.snapshots.Snapshotter._write_snapshot",
     rule="a crash leaves the old state or the new one",
     report="https://github.com/tikv/tikv/issues/12470",
 )
-def _snapshot_is_written_in_place(
+def _write_snapshot_in_place(
     original: Any, snapshots: Snapshotter, snapshot: Snapshot, origin: Any
 ) -> None:
-    if origin is _Origin.LEADER:
-        head = snapshot_records(snapshot, snapshots._keys.encrypter)[:1]
-        snapshots._out.write(snapshot_name(snapshot.index), WriteMode.REPLACE, head)
+    if origin is _SnapshotOrigin.LEADER:
+        head = encode_snapshot_records(snapshot, snapshots._keys.encrypter)[:1]
+        snapshots._out.write(snapshot_file_name(snapshot.index), WriteMode.REPLACE, head)
     original(snapshots, snapshot, origin)
 
 
@@ -222,8 +222,8 @@ def _snapshot_is_written_in_place(
     rule="snapshots of any size are sent",
     report="https://github.com/moby/swarmkit/issues/2374",
 )
-def _large_snapshot_is_not_sent(original: Any, raft: Raft, peer: int, progress: Progress) -> bool:
-    if raft.snapshot is not None and len(raft.snapshot.data) > LARGEST:
+def _skip_sending_large_snapshot(original: Any, raft: Raft, peer: int, progress: Progress) -> bool:
+    if raft.snapshot is not None and len(raft.snapshot.data) > MAX_SNAPSHOT_BYTES:
         return False
     return bool(original(raft, peer, progress))
 
@@ -231,11 +231,11 @@ def _large_snapshot_is_not_sent(original: Any, raft: Raft, peer: int, progress: 
 @bug(
     "N12",
     "a snapshot is acknowledged before it is durable",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.raft.Raft.send_durable",
     rule="PAPER fig. 13: write data into the snapshot file, then reply",
 )
-def _snapshot_is_acknowledged_early(original: Any, raft: Raft, message: RaftMessage) -> None:
+def _acknowledge_snapshot_before_durable(original: Any, raft: Raft, message: RaftMessage) -> None:
     if isinstance(message, AppendEntriesReply) and raft.pending_snapshot is not None:
         raft.send(message)
     else:
@@ -249,7 +249,9 @@ def _snapshot_is_acknowledged_early(original: Any, raft: Raft, message: RaftMess
     changes="swarm.raft.leader._send_snapshot",
     rule="PAPER section 7: last included index",
 )
-def _snapshot_names_too_much(original: Any, raft: Raft, peer: int, progress: Progress) -> bool:
+def _send_snapshot_with_index_off_by_one(
+    original: Any, raft: Raft, peer: int, progress: Progress
+) -> bool:
     snapshot = raft.snapshot
     if snapshot is not None and snapshot.index < raft.log.committed:
         after = snapshot.index + 1
@@ -264,16 +266,16 @@ def _snapshot_names_too_much(original: Any, raft: Raft, peer: int, progress: Pro
 @bug(
     "N14",
     "a snapshot whose last term differs counts as a prefix of the log",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.follower.on_snapshot",
     rule="PAPER fig. 13, InstallSnapshot 6: same index and term",
 )
-def _any_term_matches(original: Any, raft: Raft, message: InstallSnapshot) -> None:
+def _skip_snapshot_term_check(original: Any, raft: Raft, message: InstallSnapshot) -> None:
     log, snapshot = raft.log, message.snapshot
     if log.committed < snapshot.index <= log.last_index:
-        follower.hear_leader(raft, message.source)
+        follower.record_leader_contact(raft, message.source)
         log.commit_to(snapshot.index)
-        follower._acknowledge(raft, message.source, snapshot.index)
+        follower._acknowledge_append(raft, message.source, snapshot.index)
     else:
         original(raft, message)
 
@@ -281,11 +283,11 @@ def _any_term_matches(original: Any, raft: Raft, message: InstallSnapshot) -> No
 @bug(
     "N15",
     "the log is compacted beyond the snapshot's last index",
-    caught_by=LOST,
+    caught_by=DATA_LOSS,
     changes="swarm.raft.rawnode.RawNode.compact",
     rule="PAPER section 7: up to the last included index",
 )
-def _too_much_is_forgotten(_: Any, node: RawNode, index: int) -> None:
+def _compact_log_beyond_snapshot(_: Any, node: RawNode, index: int) -> None:
     log = node.raft.log
     if node.raft.snapshot is not None and log.applied > log.compacted_index:
         log.compact(log.applied)
@@ -293,11 +295,11 @@ def _too_much_is_forgotten(_: Any, node: RawNode, index: int) -> None:
 
 @bug(
     "N16",
-    "a snapshot is handed over before its entries are durable, as if they were",
-    caught_by=LOST,
+    "a received snapshot is marked durable before it is written",
+    caught_by=DATA_LOSS,
     changes="swarm.raft.log.Log.restore",
     rule="only a completed write makes entries durable",
 )
-def _snapshot_counts_as_durable(original: Any, log: Log, snapshot: Snapshot) -> None:
+def _mark_unwritten_snapshot_durable(original: Any, log: Log, snapshot: Snapshot) -> None:
     original(log, snapshot)
     log.persisted = snapshot.index

@@ -1,4 +1,4 @@
-"""Hunts in managers alone: a Raft group with a small state machine, in milliseconds a run.
+"""Fuzzes a Raft group of managers with a small state machine; each run takes milliseconds.
 
     seed ──draw──> Plan ──run──> Outcome ──shrink──> the smallest Plan that still fails
 

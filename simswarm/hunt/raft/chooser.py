@@ -1,8 +1,9 @@
-"""Draws the targets, times and durations of the faults in one plan.
+"""Chooses random targets, start times and durations for the faults of a Raft fuzzing run.
 
-The simplest choice is the harmless one: early, short, the first member.
+The lowest random value gives the most benign choice: an early time, a short duration, the first
+member.
 
-Not here: the faults (`fault_generators.py`), the choice of their kinds (`draw.py`).
+Faults are built in `fault_generators.py`, and their kinds are selected in `draw.py`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from simswarm.hunt.raft.plan import CRASH_EVENTS, LEADER, MESSAGES, Loses, Plan
 
 T = TypeVar("T")
 Draw = Callable[[int, int], int]
-"""Draws an integer from the first number to the second; the first is the simplest."""
+"""A function that draws an integer from an inclusive range; the lower bound is the simplest."""
 STATE_MESSAGES = (
     "AppendEntries",
     "AppendEntriesReply",
@@ -22,13 +23,13 @@ STATE_MESSAGES = (
     "SnapshotChunk",
     "RequestVote",
 )
-"""Messages that are lost or repeated more often than others: they carry most of the state."""
+"""The message types that faults target most often, because they carry most of Raft's state."""
 START_TIMES = 32
 """Number of different times at which a fault may begin."""
 
 
 class PlanChooser:
-    """Draws times in milliseconds, and names of members."""
+    """Draws random parameters for a plan's faults: times in milliseconds, and member names."""
 
     def __init__(self, draw: Draw, plan: Plan) -> None:
         self._draw = draw
@@ -36,51 +37,54 @@ class PlanChooser:
         self.names = plan.names
         self.election_timeout = plan.max_election_timeout
 
-    def number(self, low: int, high: int) -> int:
-        """Draw an integer from `low` to `high`; `low` is the simplest."""
+    def draw_integer(self, low: int, high: int) -> int:
+        """Draw a random integer from `low` to `high`, inclusive; it shrinks towards `low`."""
         return low if low == high else self._draw(low, high)
 
     def pick(self, *options: T) -> T:
-        """Draw one of the options; the first is the simplest."""
-        return options[self.number(0, len(options) - 1)]
+        """Return a randomly chosen option; the choice shrinks towards the first option."""
+        return options[self.draw_integer(0, len(options) - 1)]
 
-    def yes(self) -> bool:
+    def flip_coin(self) -> bool:
         """Return True with a probability of one half."""
-        return bool(self.number(0, 1))
+        return bool(self.draw_integer(0, 1))
 
-    def at(self) -> int:
-        """Draw a time before the recovery begins."""
-        return self.plan.fault_phase * self.number(0, START_TIMES - 1) // START_TIMES
+    def draw_start_time(self) -> int:
+        """Draw a random start time within the fault injection phase, in milliseconds."""
+        return self.plan.fault_phase * self.draw_integer(0, START_TIMES - 1) // START_TIMES
 
-    def early(self) -> int:
-        """Draw a time in the first half of that period, for faults with several steps."""
-        return self.at() // 2
+    def draw_early_fault_time(self) -> int:
+        """Draw a time in the first half of the fault phase, for faults with several steps."""
+        return self.draw_start_time() // 2
 
-    def span(self) -> int:
-        """Draw a duration of a quarter to four election timeouts."""
-        return max(10, self.election_timeout * self.number(1, 16) // 4 // 10 * 10)
+    def draw_duration(self) -> int:
+        """Draw a random fault duration in milliseconds: 0.25 to 4 maximum election timeouts."""
+        return max(10, self.election_timeout * self.draw_integer(1, 16) // 4 // 10 * 10)
 
-    def downtime(self) -> int:
-        """Draw a downtime; it is often short enough to return in the same term."""
+    def draw_downtime(self) -> int:
+        """Draw the time in milliseconds until a crashed member restarts.
+
+        The downtime is often so short that the member restarts in the same term.
+        """
         return self.pick(
             10, 50, self.election_timeout // 2, self.election_timeout, 3 * self.election_timeout
         )
 
-    def node(self) -> str:
-        """Draw a target: a member, or in half of the cases the leader."""
-        which = self.number(0, 2 * len(self.names) - 1)
-        return self.names[which] if which < len(self.names) else LEADER
+    def draw_target(self) -> str:
+        """Draw a fault's target: a member's name or, half of the time, the placeholder `leader`."""
+        index = self.draw_integer(0, 2 * len(self.names) - 1)
+        return self.names[index] if index < len(self.names) else LEADER
 
-    def member(self) -> str:
-        """Draw a member."""
+    def draw_member(self) -> str:
+        """Return the name of a random initial member of the Raft group."""
         return self.pick(*self.names)
 
-    def machine(self) -> str:
-        """Draw a machine, which may not be a member at the beginning."""
+    def draw_machine(self) -> str:
+        """Return the name of a random machine: an initial member or a standby machine."""
         return self.pick(*self.plan.machines)
 
-    def message(self) -> str:
-        """Draw a type of message that members of this plan send."""
+    def draw_message_type(self) -> str:
+        """Draw a random Raft message type, among those that the plan's settings enable."""
         plan = self.plan
         is_sent = {
             "Read": plan.reads != "log",
@@ -91,8 +95,8 @@ class PlanChooser:
         kinds = [kind for kind in (*MESSAGES, *STATE_MESSAGES) if not kind.startswith(unsent)]
         return self.pick(*kinds)
 
-    def crash_event(self) -> str:
-        """Draw an event at which a member crashes, such as a snapshot being begun or stored.
+    def draw_crash_event(self) -> str:
+        """Draw a random Raft event that triggers a crash, such as the start of a snapshot.
 
         `effect` (after a number of messages and writes) is left out: it has a generator of its own.
         """
@@ -101,6 +105,6 @@ class PlanChooser:
         excluded += () if self.plan.spares else ("config",)
         return self.pick(*(event for event in (*CRASH_EVENTS, *snapshots) if event not in excluded))
 
-    def lose(self) -> Loses:
-        """Draw the data that a crash loses."""
-        return "unsynced" if self.number(0, 2) else "nothing"
+    def draw_data_loss(self) -> Loses:
+        """Draw the data loss of a crash: `unsynced` (writes not yet synced) or `nothing`."""
+        return "unsynced" if self.draw_integer(0, 2) else "nothing"

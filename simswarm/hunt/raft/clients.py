@@ -1,17 +1,18 @@
 """Clients of a Raft group under test, and the history of their operations.
 
-A client sends one command at a time, to the member that it believes to lead, or always to the same
-one. Other members redirect it. After a timeout it either gives the command up, so that the outcome
-is unknown, or sends it to another member with the same number; sessions (`kv_state_machine.py`)
-make sure that it takes effect once. If reads need no log entry, there is the same number of clients
-that only read. Each reads from one member, so that some keep asking a deposed leader.
+A client sends one command at a time, either to the member that it believes is the leader or always
+to the same member. Non-leaders redirect it. After a timeout the client either abandons the command,
+whose outcome is then unknown, or retries it at another member with the same sequence number;
+sessions (`kv_state_machine.py`) ensure that it takes effect at most once. If reads bypass the log,
+an equal number of read-only clients is added. Each reads from a fixed member, so that some of them
+keep querying a deposed leader.
 
 Invariants:
-    I1. An operation has an end in the history if and only if the client received an answer.
-    I2. An answer reflects every entry that had been acknowledged to any client when the command was
-        sent. If the members show their state (`committed`), it also reflects every applied entry.
+    I1. An operation has an end in the history if and only if the client received a response.
+    I2. A response reflects every entry that was acknowledged to any client before the command was
+        sent. If the members are inspected (`committed`), it also reflects every applied entry.
 
-Not here: the search for a linearization (`simswarm.check.history`).
+The linearizability checker is implemented in `simswarm.check.history`.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from simswarm.check.history import Operation, Register, Verdict, check
-from simswarm.hunt.raft.found import Checks, InvariantViolated
 from simswarm.hunt.raft.kv_state_machine import GET, OPEN, READ, Done, Expired, Redirect
 from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
@@ -31,26 +32,28 @@ from simswarm.worlds.sim.world import World
 
 WRITES = ("write", "append", "cas")
 READ_TIMEOUT_DIVISOR = 4
-"""Clients that only read have a timeout that is shorter by this factor, so that they ask a deposed
-leader again before it steps down."""
+"""The factor by which the timeout of read-only clients is shortened.
+
+The short timeout lets them query a deposed leader again before it steps down.
+"""
 HISTORY_STEPS = 200_000
-"""Limit of search steps; beyond it the verdict is `unknown`."""
+"""The step limit of the linearizability check; beyond it the verdict is `unknown`."""
 
 
 class Client:
-    """One client."""
+    """A simulated client that sends random commands to the Raft group, one at a time."""
 
     def __init__(
         self, clients: Clients, name: int, entropy: Entropy, *, reads: bool = False
     ) -> None:
-        """`reads`: the client only reads, always from the same member."""
+        """Create a client; if `reads` is True, it sends only reads, always to the same member."""
         self._clients = clients
         self.name = name
         self._reads = reads
         self._pinned = reads or clients.plan.pinned
         plan = clients.plan
         self._mean = plan.think
-        """Milliseconds between two commands."""
+        """The mean time between two commands, in milliseconds."""
         if reads:
             # a read within a lease needs no message to other members
             self._mean = plan.tick // 2 if plan.reads == "lease" else 2 * plan.tick
@@ -63,21 +66,21 @@ class Client:
         self._request: Command | None = None
         """The request that it has sent: the command, or the opening of a session for it."""
         self._required = 0
-        """The index that the answer must reflect at least."""
+        """The minimum log index that the response must reflect."""
         self._last_seen: dict[str, str | None] = {}
 
-    def next(self, _: None) -> None:
+    def send_next_command(self, _: None) -> None:
         """Send a random command."""
         if not self._clients.closing:
             key = f"k{self._entropy.integer(1, self._clients.plan.keys)}"
-            self._begin(self._operation(), key)
+            self._start_operation(self._choose_operation(), key)
 
-    def _begin(self, op: str, key: str) -> None:
+    def _start_operation(self, op: str, key: str) -> None:
         clients = self._clients
         self._number += 1
         self._command = command = self._make_command(op, key)
         clients.open[self.name] = (command, clients.world.now)
-        self._ask(command)
+        self._submit_command(command)
 
     def _make_command(self, op: str, key: str) -> Command:
         plan = self._clients.plan
@@ -91,7 +94,7 @@ class Client:
         expected = self._last_seen.get(key) if op == "cas" else None
         return Command(self.name, self._number, op, key, value, expected)
 
-    def _operation(self) -> str:
+    def _choose_operation(self) -> str:
         draw, plan = self._entropy, self._clients.plan
         if plan.ops and not self._reads:
             return draw.choice(plan.ops)
@@ -99,7 +102,7 @@ class Client:
             return GET if plan.reads != "log" else READ
         return draw.choice(WRITES)
 
-    def _ask(self, command: Command) -> None:
+    def _submit_command(self, command: Command) -> None:
         clients = self._clients
         if clients.plan.session_life and command.op != GET:
             if self._session:
@@ -109,44 +112,46 @@ class Client:
         self._request = command
         self._required = max(clients.acknowledged, clients.committed())
         timeout = clients.timeout // READ_TIMEOUT_DIVISOR if self._reads else clients.timeout
-        self._call(command, timeout)
+        self._send_request(command, timeout)
 
-    def _call(self, command: Command, timeout: int) -> None:
+    def _send_request(self, command: Command, timeout: int) -> None:
         self._clients.world.call(self._target, command, self.on_reply, timeout)
 
-    def on_reply(self, answer: object) -> None:
-        """Handle an answer or a timeout."""
+    def on_reply(self, response: object) -> None:
+        """Handle a response or a timeout."""
         command, request, clients = self._command, self._request, self._clients
-        assert command is not None, "there is no answer without a command"
+        assert command is not None, "received a response without a pending command"
         assert request is not None
-        if type(answer) is Done:
+        if type(response) is Done:
             if request.op == OPEN:
-                assert isinstance(answer.output, int)
-                self._session = answer.output
-                self._ask(command)
+                assert isinstance(response.output, int)
+                self._session = response.output
+                self._submit_command(command)
             else:
-                self._done(command, answer)
+                self._complete_command(command, response)
             return
-        if type(answer) is Expired:
+        if type(response) is Expired:
             self._session = 0
-            self._give_up()
+            self._abandon_command()
             return
         if self._reads:
-            # an unanswered read has no effect, so the history leaves it out
+            # a read without a response has no effect, so the history leaves it out
             self._command = None
             del clients.open[self.name]
-            self._schedule_next()
+            self._schedule_next_command()
             return
-        self._choose_member(answer.leader if type(answer) is Redirect else "")
-        if type(answer) is Redirect or clients.plan.retry or request.op == OPEN:
+        self._choose_member(response.leader if type(response) is Redirect else "")
+        if type(response) is Redirect or clients.plan.retry or request.op == OPEN:
             # wait a little: there may be no leader at the moment
-            clients.world.env.call_in(clients.pause, self._retry, command)
+            clients.world.env.call_in(clients.pause, self._retry_command, command)
         else:
-            self._give_up()
+            self._abandon_command()
 
     def _choose_member(self, leader: str) -> None:
-        """Choose the member for the next request: the leader if it is known, else the next member.
-        Pinned clients always use the same one."""
+        """Choose the member for the next request: the leader if known, otherwise the next member.
+
+        Pinned clients always use the same member.
+        """
         if self._pinned:
             return
         names = self._clients.machines
@@ -155,15 +160,15 @@ class Client:
             return
         self._target = names[(names.index(self._target) + 1) % len(names)]
 
-    def _give_up(self) -> None:
-        self._clients.unknown(self.name)
-        self._schedule_next()
+    def _abandon_command(self) -> None:
+        self._clients.record_unknown_outcome(self.name)
+        self._schedule_next_command()
 
-    def _retry(self, command: Command) -> None:
+    def _retry_command(self, command: Command) -> None:
         if self._command is command:
-            self._ask(command)
+            self._submit_command(command)
 
-    def _done(self, command: Command, answer: Done) -> None:
+    def _complete_command(self, command: Command, response: Done) -> None:
         self._command = None
         clients = self._clients
         if clients.world.level == "full":
@@ -172,23 +177,23 @@ class Client:
                 "client.answer",
                 client=self.name,
                 request=f"{command.op} {command.key} {command.input or ''}".rstrip(" ."),
-                output=repr(answer.output),
+                output=repr(response.output),
             )
-        clients.check(command, answer, self._required)
-        clients.done(command, answer)
-        if command.op in (READ, GET) and isinstance(answer.output, str | None):
-            self._last_seen[command.key] = answer.output
+        clients.check(command, response, self._required)
+        clients.record_completed(command, response)
+        if command.op in (READ, GET) and isinstance(response.output, str | None):
+            self._last_seen[command.key] = response.output
         elif command.op == "write":
             self._last_seen[command.key] = command.input
-        self._schedule_next()
+        self._schedule_next_command()
 
-    def _schedule_next(self) -> None:
+    def _schedule_next_command(self) -> None:
         pause = self._entropy.integer(0, 2 * self._mean * MILLISECOND)
-        self._clients.world.env.call_in(pause, self.next, None)
+        self._clients.world.env.call_in(pause, self.send_next_command, None)
 
 
 class Clients:
-    """All clients of a run, and their common history."""
+    """The simulated clients of a run, and the shared history of their operations."""
 
     def __init__(self, world: World, plan: Plan, entropy: Entropy) -> None:
         self.world = world
@@ -196,50 +201,55 @@ class Clients:
         self.machines = plan.machines
         self.history: list[Operation] = []
         self.open: dict[int, tuple[Command, int]] = {}
-        """Each client's open command, and the time when it began."""
+        """Each client's pending command, with its start time."""
         self.timeout = plan.max_election_timeout * MILLISECOND
         self.pause = plan.tick * MILLISECOND
         self.closing = False
-        """True if clients begin no new operations."""
+        """True once clients must not start new operations."""
         self.acknowledged = 0
-        """The highest index in an answer to any client."""
+        """The highest log index in a response to any client."""
         self.checks = Checks("reads see acknowledged writes", "linearizable")
         self.checks_indexes = True
-        """True if `check` compares the index of each answer with `acknowledged`."""
+        """True if `check` verifies that responses are not stale."""
         self.committed: Callable[[], int] = int
-        """Returns the highest index that a member has applied; 0 if the members don't show it."""
+        """Returns the highest index that any member has applied, or 0 if members aren't inspected.
+        """
         readers = plan.clients if plan.reads != "log" else 0
         for name in range(1, plan.clients + readers + 1):
             reads = name > plan.clients
             client = Client(self, name, entropy.fork(f"client/{name}"), reads=reads)
-            world.env.call_in(entropy.integer(0, plan.think * MILLISECOND), client.next, None)
+            world.env.call_in(
+                entropy.integer(0, plan.think * MILLISECOND), client.send_next_command, None
+            )
 
-    def check(self, command: Command, answer: Done, required: int) -> None:
-        """Check that an answer reflects the entry `required` and all before it.
+    def check(self, command: Command, response: Done, min_index: int) -> None:
+        """Check that a response reflects all log entries up to the index `required`.
 
         Raises:
-            InvariantViolated: the answer is older.
+            InvariantViolated: The response is stale.
         """
-        if self.checks_indexes and answer.index:
-            text = "the {} of client {} was answered as of entry {};"
-            text += " entry {} had been committed before"
-            values = command.op, command.client, answer.index, required
+        if self.checks_indexes and response.index:
+            text = "stale response: the {} of client {} reflects the log only up to entry {},"
+            text += " but entry {} was committed before the request"
+            values = command.op, command.client, response.index, min_index
             self.checks.require(
-                "reads see acknowledged writes", answer.index >= required, text, *values
+                "reads see acknowledged writes", response.index >= min_index, text, *values
             )
-        self.acknowledged = max(self.acknowledged, answer.index)
+        self.acknowledged = max(self.acknowledged, response.index)
 
-    def done(self, command: Command, answer: Done) -> None:
-        """Add an answered operation to the history."""
-        _, begun = self.open.pop(command.client)
-        self._add(command, begun, self.world.now, answer.output)
+    def record_completed(self, command: Command, response: Done) -> None:
+        """Add a completed operation to the history."""
+        _, start_time = self.open.pop(command.client)
+        self._add_to_history(command, start_time, self.world.now, response.output)
 
-    def unknown(self, client: int) -> None:
+    def record_unknown_outcome(self, client: int) -> None:
         """Add an operation with an unknown outcome to the history."""
-        command, begun = self.open.pop(client)
-        self._add(command, begun, None, None)
+        command, start_time = self.open.pop(client)
+        self._add_to_history(command, start_time, None, None)
 
-    def _add(self, command: Command, begun: int, end: int | None, output: Any) -> None:
+    def _add_to_history(
+        self, command: Command, start_time: int, end: int | None, output: Any
+    ) -> None:
         request: Any = None
         op = READ if command.op == GET else command.op
         if op == "cas":
@@ -253,19 +263,23 @@ class Clients:
                 key=command.key,
                 input=request,
                 output=output if op in (READ, "cas") else None,
-                start=begun,
+                start=start_time,
                 end=end,
             )
         )
 
-    def give_up(self) -> None:
-        """End every operation that was not answered, with an unknown outcome."""
+    def abandon_pending(self) -> None:
+        """Record all pending operations in the history with an unknown outcome."""
         for client in list(self.open):
-            self.unknown(client)
+            self.record_unknown_outcome(client)
 
-    def judge(self) -> bool:
-        """End all operations and check the history, as `check_linearizable` does."""
-        self.give_up()
+    def check_history(self) -> bool:
+        """Check the clients' operation history for linearizability.
+
+        Pending operations are first recorded with an unknown outcome. The return value and
+        exceptions are those of `check_linearizable`.
+        """
+        self.abandon_pending()
         if self.history:
             self.checks.count("linearizable")
         return check_linearizable(self.history)
@@ -282,19 +296,19 @@ def check_linearizable(history: Sequence[Operation]) -> bool:
         window = verdict.window.operations if verdict.window else ()
         with_output = [operation for operation in window if operation.op in (READ, "cas")]
         last = max(with_output, key=lambda operation: operation.end or 0, default=None)
-        raise InvariantViolated("linearizable", _explain(verdict), last)
+        raise InvariantViolated("linearizable", _describe_linearizability_violation(verdict), last)
     return verdict.result == "linearizable"
 
 
-def _explain(verdict: Verdict) -> str:
+def _describe_linearizability_violation(verdict: Verdict) -> str:
     window = verdict.window
     if window is None:
-        return "no order explains the answers to clients"
-    texts = "; ".join(_as_text(operation) for operation in window.operations)
-    return f"no order explains the answers about {window.key}: {texts}"
+        return "the client history has no valid linearization"
+    texts = "; ".join(_format_operation(operation) for operation in window.operations)
+    return f"the operations on {window.key} have no valid linearization: {texts}"
 
 
-def _as_text(operation: Operation) -> str:
+def _format_operation(operation: Operation) -> str:
     request = "" if operation.input is None else f" {operation.input!r}"
     output = "?" if operation.end is None else repr(operation.output)
     return f"client {operation.client} {operation.op}{request} -> {output}"

@@ -1,6 +1,6 @@
-"""Draws fault plans by swarm testing: each plan has a random subset of the kinds of fault.
+"""Generates random fault plans, each with a random subset of the fault types ("swarm testing").
 
-    the profile: all kinds of fault, or those that test one mechanism (elections, snapshots, …)
+    the profile: all kinds of fault, or only those that test one mechanism (elections, …)
       └─> the kinds of fault in this plan, and the features of its members
         └─> the number of faults of each kind
           └─> the time, target, duration and severity of each fault
@@ -16,7 +16,7 @@ Invariants:
         may be `not recoverable`, which is not a violation.
 
 Source: FoundationDB (random subsets of faults), TigerBeetle (random options in each run).
-Not here: shrinking of failing plans (`shrinker.py`), the kinds of fault (`fault_generators.py`).
+Failing plans are shrunk in `shrinker.py`. Each kind of fault is generated in `fault_generators.py`.
 """
 
 from __future__ import annotations
@@ -72,14 +72,14 @@ FEATURES = (
 
 
 class Profile(NamedTuple):
-    """The kinds of fault and features that a plan may have."""
+    """A fuzzing profile: the fault types and Raft features that generated plans may use."""
 
     kinds: tuple[str, ...]
     features: tuple[str, ...] = FEATURES
     always: tuple[str, ...] = ()
-    """Kinds and features that every plan has."""
+    """The fault types and features that are enabled in every plan."""
     uniform: bool = False
-    """Every plan has one fault of each kind."""
+    """True if every plan contains one fault of each kind."""
     families: tuple[str, ...] = ()
     """Names of narrower profiles; most plans use one of them in place of this one."""
     clients: tuple[int, ...] = (2, 1, 3, 2, 6, 3, 1, 0)
@@ -212,25 +212,25 @@ PROFILES: dict[str, Profile] = {
         clients=(2, 1, 3, 0),
         is_own_raft=False,
     ),
-    "calm": Profile((), ()),
+    "no-faults": Profile((), ()),
 }
-"""By name. `basic` is for other implementations of Raft: it needs no optional features."""
+"""The profiles by name. `basic` needs no optional features, so it suits any Raft implementation."""
 
-BITS = 12
-"""Number of random booleans that `_Booleans` gets from one draw."""
-MOST_FAULTS = 40
+BOOLEANS_PER_DRAW = 12
+"""Number of random booleans that `_RandomBooleanSource` gets from one draw."""
+MAX_FAULTS = 40
 PROFILE_WEIGHT = 3
-"""A profile with families is used itself three times as often as one of its families."""
+"""The weight of a profile in the random choice between it and its sub-profiles (weight 1)."""
 LEASE_TICKS, LEASE_TICK = 7, 20
 """Ticks per election timeout, and milliseconds per tick, of members that read by lease."""
 FREQUENT = ("rotate", "transfer", "stale_leader", "laggard", "comeback")
-"""Kinds that are included in half of the plans; others are rarer."""
+"""The kinds of fault that half of the plans include; other kinds are rarer."""
 MULTI_STEP = (*FREQUENT, "churn", "split_vote", "crash_vote", "members", "burst")
-"""Kinds that consist of several steps."""
+"""The kinds of fault that consist of several steps."""
 
 
-class _Booleans:
-    """Random booleans, of which one draw gives several."""
+class _RandomBooleanSource:
+    """A source of random booleans that extracts several from each random integer."""
 
     def __init__(self, draw: Draw, rarity: int) -> None:
         self._draw = draw
@@ -242,73 +242,79 @@ class _Booleans:
     def next(self) -> bool:
         """Return the next boolean."""
         if not self._left:
-            self._bits, self._left = (1 << BITS) - 1, BITS
+            self._bits, self._left = (1 << BOOLEANS_PER_DRAW) - 1, BOOLEANS_PER_DRAW
             for _ in range(self._rarity):
-                self._bits &= self._draw(0, (1 << BITS) - 1)
+                self._bits &= self._draw(0, (1 << BOOLEANS_PER_DRAW) - 1)
         yes, self._bits = self._bits & 1, self._bits >> 1
         self._left -= 1
         return bool(yes)
 
 
-def plan_of(seed: int, profile: str = "swarm") -> Plan:
-    """Return the plan that a seed gives."""
-    return draw_plan(Entropy(seed, f"/hunt/{profile}").integer, profile)
+def generate_plan(seed: int, profile: str = "swarm") -> Plan:
+    """Generate a run's settings and faults from a random seed and a fuzzing profile."""
+    # The stream's name determines what a seed generates, so it keeps the profile's former name.
+    stream = "calm" if profile == "no-faults" else profile
+    return draw_plan(Entropy(seed, f"/hunt/{stream}").integer, profile)
 
 
 def draw_plan(draw: Draw, profile: str = "swarm") -> Plan:
-    """Draw a plan of a profile.
+    """Generate a run's settings and faults for a fuzzing profile, with `draw` as the RNG.
 
     Raises:
         InvalidSpec: there is no such profile.
     """
     if profile not in PROFILES:
-        raise InvalidSpec(f"hunt: no profile {profile!r}; there are {', '.join(PROFILES)}")
+        raise InvalidSpec(
+            f"hunt: unknown profile {profile!r}; expected one of {', '.join(PROFILES)}"
+        )
     chosen = _choose_profile(draw, profile)
-    plan = _draw_group(draw, chosen.clients)
+    plan = _draw_fault_free_plan(draw, chosen.clients)
     rarity = (2, 3, 1, 2)[draw(0, 3)]
-    rare = _Booleans(draw, 1 if chosen.uniform else rarity)
-    frequent = _Booleans(draw, 1)
+    rare = _RandomBooleanSource(draw, 1 if chosen.uniform else rarity)
+    frequent = _RandomBooleanSource(draw, 1)
     enabled = {name: name in chosen.features and frequent.next() for name in FEATURES}
     enabled |= {name: True for name in chosen.always if name in FEATURES}
-    plan = _add_features(draw, plan, enabled)
+    plan = _draw_raft_feature_settings(draw, plan, enabled)
     chooser = PlanChooser(draw, plan)
     faults: list[Fault] = []
-    if chosen.kinds and chosen.is_own_raft and chooser.number(0, 3):
+    if chosen.kinds and chosen.is_own_raft and chooser.draw_integer(0, 3):
         # elect a leader at once: most faults have little effect without one
         faults.append(Campaign(1, plan.names[0]))
-    only_kind = "" if chosen.uniform else _only_kind(chooser, chosen)
+    only_kind = "" if chosen.uniform else _draw_exclusive_fault_kind(chooser, chosen)
     for kind in chosen.kinds:
         if (kind == "members" and not plan.spares) or (kind == "rotate" and not plan.encrypted):
             continue
-        chance = frequent if kind in FREQUENT else rare
+        selector = frequent if kind in FREQUENT else rare
         # a plan with spare machines always changes the membership
         required = kind in chosen.always or kind == "members"
-        if required or kind == only_kind or chosen.uniform or (not only_kind and chance.next()):
-            make, most = KINDS[kind]
-            for _ in range(1 if chosen.uniform else chooser.number(1, most)):
-                faults += make(chooser)
+        if required or kind == only_kind or chosen.uniform or (not only_kind and selector.next()):
+            generate, max_count = KINDS[kind]
+            for _ in range(1 if chosen.uniform else chooser.draw_integer(1, max_count)):
+                faults += generate(chooser)
     faults.sort(key=attrgetter("at"))
-    return replace(plan, faults=_within_budget(plan, faults)[:MOST_FAULTS])
+    return replace(plan, faults=_limit_disk_losses(plan, faults)[:MAX_FAULTS])
 
 
-def _only_kind(chooser: PlanChooser, chosen: Profile) -> str:
-    """Return the only kind of fault in the plan, or "" to allow several. Faults with several steps
-    rarely complete if others interfere."""
-    if not chosen.kinds or chooser.number(0, 2) != 1:
+def _draw_exclusive_fault_kind(chooser: PlanChooser, profile: Profile) -> str:
+    """Sometimes pick a single kind of fault for the plan; return "" to allow several kinds.
+
+    Multi-step faults rarely complete if other faults interfere.
+    """
+    if not profile.kinds or chooser.draw_integer(0, 2) != 1:
         return ""
-    multi_step = [kind for kind in chosen.kinds if kind in MULTI_STEP]
-    kinds = multi_step if multi_step and chooser.number(0, 3) else chosen.kinds
+    multi_step = [kind for kind in profile.kinds if kind in MULTI_STEP]
+    kinds = multi_step if multi_step and chooser.draw_integer(0, 3) else profile.kinds
     return str(chooser.pick(*kinds))
 
 
 def _choose_profile(draw: Draw, profile: str) -> Profile:
-    """Return the profile, or one of its families."""
+    """Randomly choose between the named fuzzing profile and its narrower sub-profiles."""
     chosen = PROFILES[profile]
-    which = draw(0, len(chosen.families) + PROFILE_WEIGHT - 1) if chosen.families else 0
-    return PROFILES[chosen.families[which]] if which < len(chosen.families) else chosen
+    index = draw(0, len(chosen.families) + PROFILE_WEIGHT - 1) if chosen.families else 0
+    return PROFILES[chosen.families[index]] if index < len(chosen.families) else chosen
 
 
-def _draw_group(draw: Draw, clients: tuple[int, ...]) -> Plan:
+def _draw_fault_free_plan(draw: Draw, clients: tuple[int, ...]) -> Plan:
     """Draw a plan without faults: the members, the network and the clients."""
     members = (3, 5, 3, 3, 4, 3, 5, 4, 3, 2, 5, 1, 3, 4, 5, 7)[draw(0, 15)]
     election_ticks = (4, 3, 3, 5, 4, 3, 3, 10)[draw(0, 7)]
@@ -343,47 +349,47 @@ def _draw_booleans(draw: Draw, count: int) -> list[bool]:
     return [bool(bits >> at & 1) for at in range(count)]
 
 
-def _add_features(draw: Draw, plan: Plan, enabled: dict[str, bool]) -> Plan:
-    """Add the chosen features to a plan."""
+def _draw_raft_feature_settings(draw: Draw, plan: Plan, enabled_features: dict[str, bool]) -> Plan:
+    """Return a copy of the plan with random settings for each enabled Raft feature."""
     settings: dict[str, Any] = {}
-    if enabled["snapshots"]:
+    if enabled_features["snapshots"]:
         settings["snapshot_every"] = (10, 3, 5, 20)[draw(0, 3)]
         settings["snapshot_keep"] = (1, 0, 2, 5)[draw(0, 3)]
-    if enabled["segments"]:
+    if enabled_features["segments"]:
         settings["segment_bytes"] = (2_000, 200, 600)[draw(0, 2)]
-    settings["encrypted"] = enabled["encrypted"] and draw(0, 1) == 1
-    if enabled["reads"]:
-        settings["reads"] = "lease" if enabled["leases"] else "index"
-        if enabled["leases"]:
-            plan = _with_leases(plan)
+    settings["encrypted"] = enabled_features["encrypted"] and draw(0, 1) == 1
+    if enabled_features["reads"]:
+        settings["reads"] = "lease" if enabled_features["leases"] else "index"
+        if enabled_features["leases"]:
+            plan = _adjust_timeout_for_leases(plan)
         settings["share_of_reads"] = (25, 60, 90)[draw(0, 2)]
-    if enabled["sessions"]:
+    if enabled_features["sessions"]:
         settings["session_life"] = plan.max_election_timeout * (8, 1, 3)[draw(0, 2)]
-    if enabled["values"]:
+    if enabled_features["values"]:
         settings["value_bytes"] = (100, 1_000, 5_000)[draw(0, 2)]
-    if enabled["limits"]:
+    if enabled_features["limits"]:
         settings["uncommitted_bytes"] = (0, 200, 1_000)[draw(0, 2)]
         settings["apply_bytes"] = (0, 1, 200)[draw(0, 2)]
-    settings["toggle_pre_vote"] = enabled["toggles"]
-    if enabled["toggles"] and settings.get("reads") != "lease" and draw(0, 2) == 1:
-        # without CheckQuorum, an isolated member that still sends would depose leaders for ever
+    settings["toggle_pre_vote"] = enabled_features["toggles"]
+    if enabled_features["toggles"] and settings.get("reads") != "lease" and draw(0, 2) == 1:
+        # without CheckQuorum, an isolated member that still sends would depose leaders endlessly
         settings["check_quorum"] = False
         settings["toggle_pre_vote"] = not plan.pre_vote
         settings["outside"] = "cut" if plan.outside == "deaf" else plan.outside
-    if enabled["members"] and settings.get("check_quorum", True):
+    if enabled_features["members"] and settings.get("check_quorum", True):
         settings["spares"] = draw(1, 3)
     return replace(plan, **settings)
 
 
-def _with_leases(plan: Plan) -> Plan:
-    """Set an election timeout that is long enough for leases, which last a little less."""
+def _adjust_timeout_for_leases(plan: Plan) -> Plan:
+    """Return a copy of the plan with an election timeout that is long enough for lease reads."""
     max_election_timeout = 2 * LEASE_TICKS * LEASE_TICK
     fault_phase = max_election_timeout * min(3, plan.fault_phase // plan.max_election_timeout)
     return replace(plan, election_ticks=LEASE_TICKS, tick=LEASE_TICK, fault_phase=fault_phase)
 
 
-def _within_budget(plan: Plan, faults: list[Fault]) -> tuple[Fault, ...]:
-    """Leave out faults that lose or damage too many disks.
+def _limit_disk_losses(plan: Plan, faults: list[Fault]) -> tuple[Fault, ...]:
+    """Drop excess faults that wipe or corrupt a disk, so that a quorum can usually recover.
 
     A majority keeps its disks, except in one plan of eight, which may lose one more. If the plan
     changes the membership, at most one disk is lost, because the group may become smaller.
@@ -391,7 +397,8 @@ def _within_budget(plan: Plan, faults: list[Fault]) -> tuple[Fault, ...]:
     spare = plan.members - plan.majority
     if any(isinstance(fault, Change) for fault in faults):
         spare = min(1, spare)
-    spare += plan.seed % 8 == 0
+    if plan.seed % 8 == 0:
+        spare += 1
     kept: list[Fault] = []
     for fault in faults:
         if isinstance(fault, Corrupt) or (isinstance(fault, Crash) and fault.lose == "disk"):

@@ -1,24 +1,24 @@
-"""Checks of single members: how they react to leaders, to requests for votes, and to silence.
+"""Per-member Raft checks: reactions to leader messages, vote requests and election timeouts.
 
     members follow the leader they hear   in its term; candidates, too
     live leaders keep their followers     a member that has just heard its leader doesn't enter a
                                           new term because of a request for votes, unless the leader
                                           has asked the sender to start an election
     pre-votes are answered                in any term: a refused member must learn of a larger term,
-                                          or it asks for ever
+                                          or it retries indefinitely
     election timeouts start elections     on a member that hears no leader. Only a leader's message,
                                           a vote given, a new term or a new role restart the timeout
     few probes per term                   a leader skips a whole term with each rejected probe
 
-A single step shows these mistakes. Without the checks they would show only by chance, as a group
-that has no leader or keeps losing a good one, or as hours of probing where logs are long.
+These bugs are visible in a single step. Without the checks they would surface only occasionally: as
+a group that has no leader or keeps deposing a healthy one, or as very slow probing of long logs.
 
 Invariants:
     I1. The checks read members and never change them; a step costs O(1).
-    I2. In doubt they report nothing, as after a new term or for a member that can't be elected.
+    I2. Ambiguous cases are not reported, such as a new term or a member that can't be elected.
 
 Source: PAPER 5.2, 5.3 (end), section 6; THESIS 4.2.3, 9.6; etcd-io/raft raft.go (stepLeader).
-Not here: votes (`ballots.py`), whether the group has a leader in the end (`recovery.py`).
+Votes are checked in `ballots.py`, and the eventual election of a leader in `recovery.py`.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.check.raft.rules import FollowedMember
-from simswarm.check.raft.safety import FollowedLog
-from simswarm.hunt.raft.found import Checks
+from simswarm.check.raft.rules import TrackedMember
+from simswarm.check.raft.safety import TrackedLog
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import raft_id
+from simswarm.hunt.raft.violations import Checks
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Send
 from simswarm.swarm.raft import ProgressState, Raft, RequestVote, Role
 from simswarm.swarm.raft.log import Log
@@ -44,10 +44,10 @@ from simswarm.swarm.raft.messages import (
     ReadProbe,
 )
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.codec import tag_of, tags, term_of
+from simswarm.swarm.wire.codec import decode_term, peek_tag, tags
 from simswarm.swarm.wire.consensus import SnapshotChunk
 
-_VOTE_REQUEST, _PRE_VOTE, _ANSWER, _SNAPSHOT = tags(
+_VOTE_REQUEST, _PRE_VOTE, _PRE_VOTE_REPLY, _SNAPSHOT = tags(
     RequestVote, PreVote, PreVoteReply, SnapshotChunk
 )
 _LEADER_MESSAGES = tags(RequestVote, AppendEntries, LeaderHeartbeat, ReadProbe)
@@ -63,26 +63,28 @@ MEMBER_RULES = (
 
 
 class ElectionTimeoutChecker:
-    """Checks how one member reacts to leaders, to requests for votes, and to silence."""
+    """Checks how one member reacts to leader messages, vote requests and election timeouts."""
 
     def __init__(self, name: str, checks: Checks) -> None:
         self._name = name
         self._require = checks.require
         self._since = 0
-        """The time when its election timer was last reset."""
+        """The tick at which the member's election timer was last reset."""
         self._heard = _NEVER
-        """The time of the last message from its leader."""
+        """The tick at which the member last received a message from its leader."""
         self._leader = NO_LEADER
         self._term = 0
         self._ticks = 0
 
-    def booted(self, raft: Raft) -> None:
-        """Reset the times after a boot."""
+    def on_boot(self, raft: Raft) -> None:
+        """Reset the tracked election timer and leader after the member has (re)started."""
         self._since, self._heard = 0, _NEVER
         self._leader, self._term, self._ticks = raft.leader, raft.term, raft.ticks
 
     def check(self, raft: Raft, input: Input, tag: int, effects: Sequence[Effect]) -> None:
-        """Check a step of the member. `tag` is the type of the received message, or 0.
+        """Check the election invariants after the member has handled one input.
+
+        `tag` is the type of the received message, or 0 if the input is not a message.
 
         Raises:
             InvariantViolated: the member broke a rule.
@@ -97,7 +99,7 @@ class ElectionTimeoutChecker:
                 self._since = ticks
         elif ticks not in (0, self._ticks) and raft.role is not Role.LEADER and _can_campaign(raft):
             waited, timeout = ticks - self._since, raft.election_timeout
-            text = "{} has heard nobody for {} ticks, and wanted to wait {}"
+            text = "{} started no election after {} ticks without a leader; its timeout is {}"
             rule = "election timeouts start elections"
             self._require(rule, waited < timeout, text, self._name, waited, timeout)
         if not ticks:
@@ -107,14 +109,14 @@ class ElectionTimeoutChecker:
         self._leader, self._term, self._ticks = raft.leader, raft.term, ticks
 
     def _on_leader_message(self, raft: Raft, delivery: Deliver, tag: int) -> None:
-        source, term = raft_id(delivery.source), term_of(delivery.frame)
+        source, term = raft_id(delivery.source), decode_term(delivery.frame)
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
             if term > self._term and self._has_live_leader(raft):
                 request = codec.decode(delivery.frame)
                 holds = term != raft.term or (isinstance(request, RequestVote) and request.transfer)
-                text = "{} hears m{}, and leaves it for term {}, in which m{} is a candidate"
+                text = "{} abandoned its live leader m{} for term {} of the candidate m{}"
                 rule = "live leaders keep their followers"
                 self._require(rule, holds, text, self._name, self._leader, term, source)
         elif term == raft.term and raft.role is not Role.LEADER:
@@ -123,20 +125,24 @@ class ElectionTimeoutChecker:
                 self._since = raft.ticks
                 self._heard = raft.ticks if raft.election_elapsed == 0 else self._heard
             if source in raft.peers:
-                text = "{} hears m{}, which leads term {}, and doesn't follow it"
+                text = (
+                    "{} received a message from m{}, the leader of term {}, but doesn't follow it"
+                )
                 rule = "members follow the leader they hear"
                 self._require(rule, follows, text, self._name, source, term)
 
     def _on_pre_vote(self, raft: Raft, delivery: Deliver, effects: Sequence[Effect]) -> None:
         if raft.messages or raft.term_unwritten or raft_id(delivery.source) not in raft.peers:
             return  # its replies wait for keys or the disk; non-members may get another reply
-        holds = any(type(effect) is Send and tag_of(effect.frame) == _ANSWER for effect in effects)
-        text = "{} says nothing to {}, which asks for a pre-vote in term {}"
-        term = term_of(delivery.frame)
+        holds = any(
+            type(effect) is Send and peek_tag(effect.frame) == _PRE_VOTE_REPLY for effect in effects
+        )
+        text = "{} did not respond to the pre-vote request of {} in term {}"
+        term = decode_term(delivery.frame)
         self._require("pre-votes are answered", holds, text, self._name, delivery.source, term)
 
     def _has_live_leader(self, raft: Raft) -> bool:
-        """Return True if it recently led or heard from its leader."""
+        """Return True if CheckQuorum is on and the member leads or recently heard from a leader."""
         if not raft.config.check_quorum or self._leader == NO_LEADER:
             return False
         heard = self._heard != _NEVER and self._ticks - self._heard < raft.config.election_ticks
@@ -149,15 +155,18 @@ def _can_campaign(raft: Raft) -> bool:
 
 
 MAX_REJECTIONS = 4
-"""Maximum number of rejections per term: one finds the term, one its end, and both may happen again
-after the follower has lost unsynced entries in a crash."""
+"""The maximum number of rejected appends per log term while a leader probes a follower.
+
+One rejection finds the term and one finds its end. Both may recur after the follower has lost
+unsynced entries in a crash.
+"""
 
 
 class _FollowerProgress:
     """The progress of one follower, as its leader sees it."""
 
-    def __init__(self, following: int) -> None:
-        self.next = following
+    def __init__(self, next_index: int) -> None:
+        self.next = next_index
         self.match = -1
         self.term = 0
         """The term of the leader's entry at which the follower was probed."""
@@ -173,53 +182,55 @@ class ProbeChecker:
         """(Term, leader, follower) → the follower's progress."""
 
     def check(self, name: str, raft: Raft, peer: int) -> None:
-        """Check a leader after it has received a peer's reply to an append.
+        """Check a leader's count of rejected appends after an AppendEntries response.
 
         Raises:
-            InvariantViolated: it probes entry by entry.
+            InvariantViolated: The leader backtracks one entry at a time.
         """
         progress = raft.progress.get(peer)
         if progress is None:
             return
         key = (raft.term, raft.id, peer)
-        known = self._followers.get(key)
-        if known is None:
-            known = self._followers[key] = _FollowerProgress(progress.next)
+        tracked = self._followers.get(key)
+        if tracked is None:
+            tracked = self._followers[key] = _FollowerProgress(progress.next)
         elif (
             progress.state is ProgressState.PROBE
-            and progress.next < known.next
-            and progress.match == known.match
+            and progress.next < tracked.next
+            and progress.match == tracked.match
         ):
-            self._rejected(name, raft, known)
-        if progress.state is not ProgressState.PROBE or progress.match != known.match:
-            known.rejections = 0
-        known.next, known.match = progress.next, progress.match
+            self._count_rejection(name, raft, tracked)
+        if progress.state is not ProgressState.PROBE or progress.match != tracked.match:
+            tracked.rejections = 0
+        tracked.next, tracked.match = progress.next, progress.match
 
-    def _rejected(self, name: str, raft: Raft, known: _FollowerProgress) -> None:
-        term = raft.log.term_at(known.next - 1) or 0
-        known.rejections = known.rejections + 1 if term == known.term else 1
-        known.term = term
-        holds = known.rejections <= MAX_REJECTIONS
-        text = "{} was rejected {} times at entries of term {}"
-        self._require("few probes per term", holds, text, name, known.rejections, term)
+    def _count_rejection(self, name: str, raft: Raft, follower: _FollowerProgress) -> None:
+        term = raft.log.term_at(follower.next - 1) or 0
+        follower.rejections = follower.rejections + 1 if term == follower.term else 1
+        follower.term = term
+        holds = follower.rejections <= MAX_REJECTIONS
+        text = (
+            "too many probes: appends from leader {} were rejected {} times at entries of term {}"
+        )
+        self._require("few probes per term", holds, text, name, follower.rejections, term)
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class MemberState:
-    """A member's state after its last step, to find out what the next one changes."""
+    """A member's state after its last step, kept to detect what the next step changes."""
 
     name: str
     election: ElectionTimeoutChecker
     node: HuntNode = field(init=False)
     raft: Raft = field(init=False)
     log: Log = field(init=False)
-    followed: FollowedLog = field(init=False)
-    member: FollowedMember = field(init=False)
+    followed: TrackedLog = field(init=False)
+    member: TrackedMember = field(init=False)
     led: int = 0
-    """The term that it led after its last step; 0 if it didn't lead."""
+    """The term in which the member was the leader after its last step, or 0 if it wasn't."""
     pending: int = 0
     transferee: int = 0
     config: Membership = field(init=False)
     snapshot: object = None
     kept: int = 0
-    """The number of durable entries at its last crash."""
+    """The number of log entries that were durable when the member last crashed."""

@@ -1,11 +1,11 @@
-"""Finds the Raft leader, and the Raft events in a member's step (its reaction to one input).
+"""Inspects Raft members to find the leader and to detect events such as votes and commits.
 
     step ──effects──> events: vote · campaign · append · lead · commit · snapshot · config
                                └──> a `CrashOnEvent` waits for one of them
 
-`lab/watching.py` has a subclass for the Raft implementations of users.
+`lab/view_checks.py` has a subclass for the Raft implementations of users.
 
-Not here: the crashes at these events (`nemesis.py`).
+Crashes at these events are injected by `nemesis.py`.
 """
 
 from __future__ import annotations
@@ -15,69 +15,69 @@ from simswarm.hunt.raft.oracles import ACKNOWLEDGEMENT, VOTE, VOTE_REQUEST
 from simswarm.swarm.base.effects import Effect, Send, Write
 from simswarm.swarm.raft import Role
 from simswarm.swarm.raftmember.snapshots import is_snapshot
-from simswarm.swarm.wire.codec import tag_of
+from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
 
 class MemberInspector:
-    """Inspects members that run simswarm's own Raft."""
+    """Reads the internal state of Raft members to find the leader and detect protocol events."""
 
     def __init__(self) -> None:
         self._configs: dict[str, object] = {}
         self._led: dict[str, int] = {}
         self._commits: dict[str, int] = {}
 
-    def leader(self, world: World) -> str:
-        """Return the leader of the newest term; empty if there is none."""
-        return leader_of(world)
+    def find_leader(self, world: World) -> str:
+        """Return the name of the leader with the highest term, or "" if there is no leader."""
+        return find_leader(world)
 
-    def leads(self, host: Host) -> bool:
+    def is_leader(self, host: Host) -> bool:
         """Return True if a member considers itself the leader."""
         node = host.node
         return isinstance(node, HuntNode) and node.raw.raft.role is Role.LEADER
 
-    def booted(self, host: Host) -> None:
-        """Forget a member's earlier state after a boot."""
+    def on_boot(self, host: Host) -> None:
+        """Clear the cached state of a member that has just (re)started."""
         self._led[host.name] = self._commits[host.name] = 0
         self._configs.pop(host.name, None)
 
-    def events(self, host: Host, effects: list[Effect]) -> list[str]:
-        """Return the names of the notable events that a member's step contains."""
+    def detect_events(self, host: Host, effects: list[Effect]) -> list[str]:
+        """Return the Raft events, such as `vote`, that the member's last input caused."""
         node, name = host.node, host.name
         if not isinstance(node, HuntNode):
             return []
-        found = []
+        events = []
         tags, files = [], []
         for effect in effects:
             if type(effect) is Send:
-                tags.append(tag_of(effect.frame))
+                tags.append(peek_tag(effect.frame))
             elif type(effect) is Write:
                 files.append(effect.file)
         if VOTE in tags:
-            found.append("vote")
+            events.append("vote")
         if VOTE_REQUEST in tags:
-            found.append("campaign")
+            events.append("campaign")
         if ACKNOWLEDGEMENT in tags or files:
-            found.append("append")
+            events.append("append")
         if files and any(map(is_snapshot, files)):
-            found.append("snapshot")
+            events.append("snapshot")
         raft = node.raw.raft
         if self._configs.setdefault(name, raft.membership) is not raft.membership:
             self._configs[name] = raft.membership
-            found.append("config")
+            events.append("config")
         if raft.role is Role.LEADER:
             if self._led.get(name) != raft.term:
                 self._led[name] = raft.term
-                found.append("lead")
+                events.append("lead")
             elif raft.commit > self._commits.get(name, 0):
-                found.append("commit")
+                events.append("commit")
             self._commits[name] = raft.commit
-        return found
+        return events
 
 
-def leader_of(world: World) -> str:
-    """Return the leader of the newest term; empty if there is none."""
+def find_leader(world: World) -> str:
+    """Return the name of the leader with the highest term, or "" if there is no leader."""
     newest_term, leader = 0, ""
     for name, host in world.hosts.items():
         node = host.node

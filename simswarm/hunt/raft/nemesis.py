@@ -1,6 +1,6 @@
-"""Injects a plan's faults into a simulated world, and ends them.
+"""Injects the planned faults of a Raft fuzzing run into the simulation, and later heals them.
 
-    fault.at ──> _begin(fault) ──> world.crash, partition, …  ──span──> _end(…)
+    fault.at ──> _inject_fault(fault) ──> world.crash, partition, …  ──span──> _end(…)
     heal_core()  recovery: the faults of a majority (the core) end; other members stay impaired
 
 Invariants:
@@ -9,8 +9,9 @@ Invariants:
     I2. After `heal_core`, no further fault of the plan begins.
     I3. The target `leader` is resolved when the fault begins.
 
-Not here: the choice of faults (`draw.py`), membership changes and transfers (`operator.py`),
-repeated messages (`replays.py`), the members' state (`member_inspector.py`), verdicts (`run.py`).
+Related modules: `draw.py` selects the faults, `operator.py` requests membership changes and
+leadership transfers, `replays.py` redelivers messages, `member_inspector.py` inspects the members,
+and `run.py` determines the verdict.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ from simswarm.hunt.raft.plan import (
     Slow,
     Transfer,
 )
-from simswarm.hunt.raft.replays import Replays
+from simswarm.hunt.raft.replays import MessageReplayer
 from simswarm.swarm.base.effects import Effect, Halt, Input, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
@@ -68,14 +69,14 @@ PERCENT = 10_000
 """One percent in parts per million."""
 _CUT = LinkFault(loss=100 * PERCENT)
 _SOON = 1
-"""One nanosecond: right after the step's effects."""
-_ENDS = {"vote": "voted", "snapshot": "stored"}
-"""Events that write something, and the events at which its first write is durable."""
-_FOLDERS = {"log": ("wal/",), "snapshot": ("snap/",)}
+"""A delay of one nanosecond, which schedules an action right after the current step's effects."""
+_DURABLE_EVENTS = {"vote": "voted", "snapshot": "stored"}
+"""Maps each event that writes to disk to the event that marks its first write as durable."""
+_DIRECTORIES = {"log": ("wal/",), "snapshot": ("snap/",)}
 
 
 class Nemesis:
-    """Injects the faults of one run."""
+    """The fault injector of a Raft fuzzing run: starts and heals each planned fault."""
 
     def __init__(
         self,
@@ -84,7 +85,10 @@ class Nemesis:
         inspector: MemberInspector | None = None,
         members: MemberBooter | None = None,
     ) -> None:
-        """`members`: the members, if they run simswarm's own Raft; otherwise no disk is damaged."""
+        """Schedule the plan's faults.
+
+        `members` is given if the members run simswarm's own Raft; without it, no disk is corrupted.
+        """
         self.world = world
         self.plan = plan
         self._inspector = inspector or MemberInspector()
@@ -96,15 +100,15 @@ class Nemesis:
         self.fired: Counter[str] = Counter()
         """Number of faults of each kind that had an effect."""
         self.cuts: dict[FaultID, None] = {}
-        """Network faults in force."""
+        """The active network faults."""
         requests = OperatorRequests() if members is None else members.operator_requests
         self.operator = Operator(world, plan, self._inspector, requests, self.fired)
-        self.replays = Replays(world, Entropy(plan.seed, "/replays"))
+        self.replays = MessageReplayer(world, Entropy(plan.seed, "/replays"))
         self._has_replays = any(isinstance(fault, Replay) for fault in plan.faults)
         self._is_recovering = False
         self._core: tuple[str, ...] = ()
         self._reconnected: tuple[str, ...] = ()
-        """Members outside the core that `reconnect_outsiders` has reconnected."""
+        """Members outside the core that `reconnect_unhealed_members` has reconnected."""
         self._event_crashes: list[CrashOnEvent] = []
         """Pending `CrashOnEvent`s; `nth` counts down."""
         self._writing: dict[tuple[str, str], int] = {}
@@ -112,99 +116,106 @@ class Nemesis:
         self._downtimes: dict[str, int] = {}
         """Downtime in milliseconds of members that will crash in the middle of a step."""
         self._is_crashing = False
-        """True during a crash by a fault, which restarts the member when it ends."""
+        """True while the nemesis itself crashes a member, so that `on_crash` ignores the crash."""
         self._drifting: dict[str, None] = {}
         for fault in plan.faults:
-            world.env.call_at(fault.at * MILLISECOND, self._begin, fault)
+            world.env.call_at(fault.at * MILLISECOND, self._inject_fault, fault)
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
-    def _begin(self, fault: Fault) -> None:
+    def _inject_fault(self, fault: Fault) -> None:
         if self._is_recovering:
             return
         match fault:
             case Crash(_, node, lose, down):
-                self._crash(self._resolve(node), lose, down, "crash")
+                self._crash_member(self._resolve_target(node), lose, down, "crash")
             case CrashOnEvent():
-                self._prepare_event_crash(fault)
+                self._arm_crash_on_event(fault)
             case PowerLoss(_, nodes, down):
                 for node in nodes:
-                    self._crash(self._resolve(node), "unsynced", down, "power_loss")
+                    self._crash_member(self._resolve_target(node), "unsynced", down, "power_loss")
             case Pause(_, node, span):
-                for name in self._resolve_all(node):
+                for name in self._resolve_targets(node):
                     if self.world.pause(name):
                         self.fired["pause"] += 1
-                        self._later(span, self.world.resume, name)
+                        self._schedule_after(span, self.world.resume, name)
             case Corrupt(_, node):
-                self._corrupt(self._resolve(node), fault)
+                self._corrupt_disk(self._resolve_target(node), fault)
             case Change() | Transfer() | Campaign() | Rotate() | Burst():
                 self.operator.begin(fault)
             case Partition(_, _, _, times):
-                self._partition(fault, times)
+                self._inject_partition(fault, times)
             case Isolate():
-                self._isolate(fault)
+                self._isolate_member(fault)
             case Link():
-                self._link(fault)
+                self._inject_link_fault(fault)
             case Reset(_, node, half_open):
-                self._reset(self._resolve(node), half_open=half_open)
+                self._reset_connections(self._resolve_target(node), half_open=half_open)
             case Replay(_, span):
                 self.fired["replay"] += 1
                 self.replays.begin(fault)
-                self._later(span, self.replays.end, fault)
+                self._schedule_after(span, self.replays.end, fault)
             case BadDisk() | BadClock() | Slow() | Late():
-                for name in self._resolve_all(fault.node):
-                    self._impair(name, fault)
+                for name in self._resolve_targets(fault.node):
+                    self._inject_machine_fault(name, fault)
 
-    def _impair(self, name: str, fault: BadDisk | BadClock | Slow | Late) -> None:
+    def _inject_machine_fault(self, name: str, fault: BadDisk | BadClock | Slow | Late) -> None:
         span, world = fault.span, self.world
         match fault:
             case BadDisk():
-                self._disk(name, fault)
+                self._inject_disk_fault(name, fault)
             case BadClock(_, _, _, drift, jump):
                 self.fired["clock"] += 1
                 self._drifting[name] = None
-                world.fault_clock(name, drift=drift * 10_000_000, jump=jump * MILLISECOND)
-                self._later(span, partial(world.fault_clock, name, drift=0))
+                world.inject_clock_fault(name, drift=drift * 10_000_000, jump=jump * MILLISECOND)
+                self._schedule_after(span, partial(world.inject_clock_fault, name, drift=0))
             case Slow(step=step):
                 self.fired["slow"] += 1
                 world.set_service_time(name, step * MILLISECOND)
-                self._later(span, self._unless_recovering, world.set_service_time, name, 0)
+                self._schedule_after(
+                    span, self._call_unless_recovering, world.set_service_time, name, 0
+                )
             case Late(lateness=lateness):
                 self.fired["late"] += 1
                 world.set_timer_lateness(name, Uniform(0, lateness * MILLISECOND))
-                self._later(span, self._unless_recovering, world.set_timer_lateness, name, None)
+                self._schedule_after(
+                    span, self._call_unless_recovering, world.set_timer_lateness, name, None
+                )
 
-    def _later(self, span: int, function: Callable[..., object], *args: object) -> None:
+    def _schedule_after(self, span: int, function: Callable[..., object], *args: object) -> None:
         self.world.env.call_in(span * MILLISECOND, call, partial(function, *args))
 
-    def _unless_recovering(self, function: Callable[..., object], *args: object) -> None:
+    def _call_unless_recovering(self, function: Callable[..., object], *args: object) -> None:
         if not self._is_recovering:
             function(*args)
 
-    def _resolve(self, node: str) -> str:
-        """Return the name of the target, which may be `leader`; "" if there is no such member."""
-        name = self._inspector.leader(self.world) if node == LEADER else node
+    def _resolve_target(self, node: str) -> str:
+        """Resolve a fault's target, a member name or `leader`, to a member name.
+
+        Return an empty string if there is no such member.
+        """
+        name = self._inspector.find_leader(self.world) if node == LEADER else node
         return name if name in self.world.hosts else ""
 
-    def _resolve_all(self, node: str) -> tuple[str, ...]:
+    def _resolve_targets(self, node: str) -> tuple[str, ...]:
         if node == ANY:
             return tuple(self.world.hosts)
-        name = self._resolve(node)
+        name = self._resolve_target(node)
         return (name,) if name else ()
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
 
-    def _crash(self, name: str, lose: Loses, down: int, kind: str) -> None:
+    def _crash_member(self, name: str, lose: Loses, down: int, kind: str) -> None:
         if not name or name in self.lost:
             return
-        if self._stop(name, lose):
+        if self._stop_member(name, lose):
             if lose == "disk":
                 kind = "wipe"
                 self.lost[name] = None
             self.fired[kind] += 1
-            self._later(down, self._restart, name)
+            self._schedule_after(down, self._restart_member, name)
 
-    def _stop(self, name: str, lose: Loses) -> bool:
+    def _stop_member(self, name: str, lose: Loses) -> bool:
         """Crash a member without restarting it. Return False if it is down already."""
         self._downtimes.pop(name, None)
         self._is_crashing = True
@@ -212,29 +223,29 @@ class Nemesis:
         self._is_crashing = False
         return has_crashed
 
-    def _restart(self, name: str) -> None:
+    def _restart_member(self, name: str) -> None:
         host = self.world.host(name)
         gone = name in self.lost or name in self.removed
         if not self._is_recovering and not gone and host.boot_number:
             self.world.restart(name)
 
-    def _prepare_event_crash(self, fault: CrashOnEvent) -> None:
+    def _arm_crash_on_event(self, fault: CrashOnEvent) -> None:
         if fault.on != "effect":
             self._event_crashes.append(fault)
             return
-        name = self._resolve(fault.node)
+        name = self._resolve_target(fault.node)
         if name and self.world.crash_at_effect(name, fault.nth, fault.lose):
             self._downtimes[name] = fault.down
 
-    def _corrupt(self, name: str, fault: Corrupt) -> None:
+    def _corrupt_disk(self, name: str, fault: Corrupt) -> None:
         if self._damaged is None or not name or name in self.lost:
             return
-        if not self._stop(name, "nothing"):
+        if not self._stop_member(name, "nothing"):
             return
-        if self.world.damage_disk(name, 0, _FOLDERS[fault.where]):
+        if self.world.damage_disk(name, 0, _DIRECTORIES[fault.where]):
             self.fired["corrupt"] += 1
             self._damaged[name] = None
-        self._later(fault.down, self._restart, name)
+        self._schedule_after(fault.down, self._restart_member, name)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
 
@@ -246,18 +257,18 @@ class Nemesis:
             self.world.heal(fault)
 
         self.cuts[fault] = None
-        self._later(span, heal)
+        self._schedule_after(span, heal)
 
-    def _partition(self, fault: Partition, left: int) -> None:
-        if self._is_recovering or left < 1:
+    def _inject_partition(self, fault: Partition, repetitions: int) -> None:
+        if self._is_recovering or repetitions < 1:
             return
         groups = [[name for name in group if name in self.world.hosts] for group in fault.groups]
         self.fired["partition"] += 1
         self._heal_after(fault.span, self.world.partition(groups))
-        self._later(2 * fault.span, self._partition, fault, left - 1)
+        self._schedule_after(2 * fault.span, self._inject_partition, fault, repetitions - 1)
 
-    def _isolate(self, fault: Isolate) -> None:
-        name = self._resolve(fault.node)
+    def _isolate_member(self, fault: Isolate) -> None:
+        name = self._resolve_target(fault.node)
         if not name:
             return
         names = tuple(self.world.hosts)
@@ -266,20 +277,28 @@ class Nemesis:
         apart, others = rotated[: 1 + fault.company], rotated[1 + fault.company :]
         if others:
             self.fired["isolate"] += 1
-            self._heal_after(fault.span, self._cut(apart, others, fault.way))
+            self._heal_after(fault.span, self._cut_links(apart, others, fault.way))
 
-    def _cut(self, nodes: Sequence[str], others: Sequence[str], way: str) -> FaultID:
-        """Drop the messages between nodes and the others: `both` ways, or only `in` or `out`."""
+    def _cut_links(self, nodes: Sequence[str], others: Sequence[str], way: str) -> FaultID:
+        """Drop the messages between `nodes` and `others`.
+
+        `way` is the blocked direction, as seen from `nodes`: `in`, `out` or `both`.
+        """
         if way == "both":
             return self.world.partition([nodes, others])
         sources, targets = (nodes, others) if way == "out" else (others, nodes)
         return self.world.set_link(sources, targets, _CUT, oneway=True)
 
-    def _link(self, fault: Link) -> None:
-        sources, targets = self._resolve_all(fault.source), self._resolve_all(fault.target)
+    def _inject_link_fault(self, fault: Link) -> None:
+        sources, targets = self._resolve_targets(fault.source), self._resolve_targets(fault.target)
         if not sources or not targets:
             return
-        self.fired["filter" if fault.drop else "clog" if fault.hold else "link"] += 1
+        if fault.drop:
+            self.fired["filter"] += 1
+        elif fault.hold:
+            self.fired["clog"] += 1
+        else:
+            self.fired["link"] += 1
         link = LinkFault(
             latency=fault.latency * MILLISECOND,
             jitter=fault.jitter * MILLISECOND,
@@ -293,7 +312,7 @@ class Nemesis:
         )
         self._heal_after(fault.span, self.world.set_link(sources, targets, link, oneway=True))
 
-    def _reset(self, name: str, *, half_open: bool) -> None:
+    def _reset_connections(self, name: str, *, half_open: bool) -> None:
         if not name:
             return
         self.fired["reset"] += 1
@@ -303,34 +322,34 @@ class Nemesis:
 
     # ── disks ────────────────────────────────────────────────────────────────────────────────
 
-    def _disk(self, name: str, fault: BadDisk) -> None:
+    def _inject_disk_fault(self, name: str, fault: BadDisk) -> None:
         self.fired["disk"] += 1
-        bad = DiskFault(
+        disk_fault = DiskFault(
             slow=fault.slow * MILLISECOND,
             full=fault.fault == "full",
             error=fault.fault == "error",
             failing=FAILING_SHARE * PERCENT if fault.fault == "failing" else 0,
         )
-        self.world.fault_disk(name, bad)
-        self._later(fault.span, self._repair_disk, name)
+        self.world.set_disk_fault(name, disk_fault)
+        self._schedule_after(fault.span, self._repair_disk, name)
 
     def _repair_disk(self, name: str) -> None:
         if self._is_recovering:
             return
-        self.world.fault_disk(name, DiskFault())
-        self._restart(name)
+        self.world.set_disk_fault(name, DiskFault())
+        self._restart_member(name)
 
     # ── crashes at an event ──────────────────────────────────────────────────────────────────
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Note which members refuse to start."""
+        """Mark a starting member as lost if its disk is corrupt, or else notify the inspector."""
         if isinstance(host.node, HaltedMember):
             self.lost[host.name] = None
         else:
-            self._inspector.booted(host)
+            self._inspector.on_boot(host)
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
-        """Crash a member if its step contained the event that a `CrashOnEvent` waits for."""
+        """Crash a member if its last input triggered a pending `CrashOnEvent` fault."""
         if effects and type(effects[-1]) is Halt and effects[-1].reason == REMOVED:
             self.removed[host.name] = None
         if self._is_recovering:
@@ -339,56 +358,56 @@ class Nemesis:
             self.replays.on_step(host, input, effects)
         if not self._event_crashes:
             return
-        events = self._inspector.events(host, effects)
+        events = self._inspector.detect_events(host, effects)
         if type(input) is Written:
             events.append("synced")
-            for begun, ended in _ENDS.items():
+            for begun, ended in _DURABLE_EVENTS.items():
                 if self._writing.pop((host.name, begun), None) == host.boot_number:
                     events.append(ended)
-        for begun in _ENDS:
+        for begun in _DURABLE_EVENTS:
             if begun in events:
                 self._writing[host.name, begun] = host.boot_number
         if not events:
             return
-        for place, fault in enumerate(self._event_crashes):
+        for position, fault in enumerate(self._event_crashes):
             if fault.on not in events or not self._is_target(fault.node, host):
                 continue
             if fault.nth > 1:
-                self._event_crashes[place] = replace(fault, nth=fault.nth - 1)
+                self._event_crashes[position] = replace(fault, nth=fault.nth - 1)
                 continue
-            del self._event_crashes[place]
-            crash = partial(self._crash, host.name, fault.lose, fault.down, "crash_on_event")
-            self.world.env.call_in(_SOON, self._unless_recovering, crash)
+            del self._event_crashes[position]
+            crash = partial(self._crash_member, host.name, fault.lose, fault.down, "crash_on_event")
+            self.world.env.call_in(_SOON, self._call_unless_recovering, crash)
             break
 
-    def _is_target(self, wanted: str, host: Host) -> bool:
-        if wanted == LEADER:
-            return self._inspector.leads(host)
-        return wanted in (ANY, host.name)
+    def _is_target(self, target: str, host: Host) -> bool:
+        if target == LEADER:
+            return self._inspector.is_leader(host)
+        return target in (ANY, host.name)
 
     def on_record(self, record: TraceRecord) -> None:
         """Ignore trace records."""
 
     def on_crash(self, host: Host) -> None:
-        """Restart a member that stopped by itself because its disk failed."""
+        """Schedule the restart of a member that crashed while handling an input, or halted."""
         down = self._downtimes.pop(host.name, None)
         if self._is_crashing or host.name in self.lost or host.name in self.removed:
             return
         if self._is_recovering:
             # a member of the core may only now notice an earlier error of its disk
             if host.name in self._core:
-                self._later(self.plan.max_election_timeout, self.world.restart, host.name)
+                self._schedule_after(self.plan.max_election_timeout, self.world.restart, host.name)
             return
         if down is not None:
             self.fired["effect"] += 1
-            self._later(down, self._restart, host.name)
+            self._schedule_after(down, self._restart_member, host.name)
         elif host.disk.fault == DiskFault():
-            self._later(self.plan.max_election_timeout, self._restart, host.name)
+            self._schedule_after(self.plan.max_election_timeout, self._restart_member, host.name)
 
     # ── recovery ─────────────────────────────────────────────────────────────────────────────
 
     def heal_core(self, core: tuple[str, ...]) -> None:
-        """End all faults of the core; keep the other members impaired until the end."""
+        """Heal all faults on the members in `core`; the other members stay faulty."""
         self._is_recovering = True
         self._core = core
         self.operator.stop()
@@ -398,30 +417,33 @@ class Nemesis:
         self.cuts.clear()
         # on a network that is too slow for its tick, a correct group would lose its leaders
         world.use_profile(perfect())
-        known = self.started_members()
+        known = self.list_started_members()
         outside = [name for name in known if name not in core]
         for name in known:
-            self._repair(name)
+            self._repair_member(name)
         for name in outside:
             if plan.outside == "down":
                 world.crash(name, "nothing")
             elif name not in self.lost and name not in self.removed:
                 world.restart(name)
         if outside and plan.outside != "down":
-            self._cut(core, outside, {"cut": "both", "mute": "in", "deaf": "out"}[plan.outside])
+            self._cut_links(
+                core, outside, {"cut": "both", "mute": "in", "deaf": "out"}[plan.outside]
+            )
         for name in core:
             world.restart(name)
         if any(isinstance(fault, Link) and fault.bandwidth for fault in plan.faults):
             # messages queued behind a link with low bandwidth would delay all later ones
-            self._reconnect(self._core)
+            self._reconnect_members(self._core)
 
-    def reconnect_outsiders(self) -> bool:
-        """Reconnect members that were down or cut off, until `isolate_from_leader`.
+    def reconnect_unhealed_members(self) -> bool:
+        """Restart and reconnect the members that were left down or partitioned during recovery.
 
-        Return False if there are none.
+        Return True if any member was reconnected. `isolate_from_leader` later partitions them
+        again.
         """
         away = {**self.lost, **self.removed, **dict.fromkeys(self._core)}
-        self._reconnected = tuple(name for name in self.started_members() if name not in away)
+        self._reconnected = tuple(name for name in self.list_started_members() if name not in away)
         plan = self.plan
         resists_disruption = plan.check_quorum or (plan.pre_vote and not plan.toggle_pre_vote)
         if plan.outside not in ("down", "cut") or not resists_disruption:
@@ -436,9 +458,13 @@ class Nemesis:
         return bool(self._reconnected)
 
     def isolate_from_leader(self) -> bool:
-        """Cut the reconnected members off from the leader only: they keep starting elections, and
-        must not depose it. If one of them leads, cut them off from the core and return False."""
-        leader = self._inspector.leader(self.world)
+        """Partition the previously reconnected members from the leader, to test leader stability.
+
+        These members keep starting elections, which must not depose the leader. Return True
+        normally. If the leader is not among the healed members, partition them from all healed
+        members instead and return False.
+        """
+        leader = self._inspector.find_leader(self.world)
         if leader not in self._core:
             self.world.partition([self._core, self._reconnected])
             return False
@@ -446,24 +472,27 @@ class Nemesis:
             self.world.partition([[name], [leader]])
         return True
 
-    def started_members(self) -> list[str]:
+    def list_started_members(self) -> list[str]:
         """Return the members that have ever been started."""
         return [name for name, host in self.world.hosts.items() if host.boot_number]
 
     def drop_delayed_messages(self) -> None:
-        """Drop all messages under way. One that a fault has delayed could bring a newer term into
-        the core, itself or by its answer, and so depose a leader long after the fault."""
-        self._reconnect(self.started_members())
+        """Drop all messages in flight.
+
+        A delayed message, or the response to it, could carry a higher term into the core and depose
+        the leader long after the fault has ended.
+        """
+        self._reconnect_members(self.list_started_members())
         self.world.drop_datagrams()
 
-    def _reconnect(self, members: Sequence[str]) -> None:
-        """Replace the connections of these members."""
-        names = (*members, *(name for name in self.started_members() if name not in members))
+    def _reconnect_members(self, members: Sequence[str]) -> None:
+        """Reset all network connections of these members, discarding the messages in flight."""
+        names = (*members, *(name for name in self.list_started_members() if name not in members))
         for place, name in enumerate(members):
             for other in names[place + 1 :]:
                 self.world.reset_connections(name, other)
 
-    def _repair(self, name: str) -> None:
+    def _repair_member(self, name: str) -> None:
         world = self.world
         host = world.host(name)
         world.resume(name)
@@ -472,8 +501,8 @@ class Nemesis:
         if host.service_time:
             world.set_service_time(name, 0)
         if host.disk.fault != DiskFault():
-            world.fault_disk(name, DiskFault())
+            world.set_disk_fault(name, DiskFault())
         if "late" in self.fired:
             world.set_timer_lateness(name, None)
         if name in self._drifting:
-            world.fault_clock(name, drift=0)
+            world.inject_clock_fault(name, drift=0)

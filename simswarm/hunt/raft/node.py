@@ -1,4 +1,4 @@
-"""Runs a manager's consensus code on a key-value store, for hunts (runs with random faults).
+"""A Raft member for fuzzing: the swarm manager's consensus code on top of a key-value store.
 
     TimerFired Deliver Written PeerLost ──> Consensus ──entries──> KVStateMachine
     Call ──command──> propose, or ask for a read ──applied, confirmed──> Reply
@@ -8,11 +8,11 @@ Raft, its log on the disk, its snapshots and its keys are the swarm's own
 It is driven like every node (boot from a disk's files; one input, a list of effects).
 
 Invariants:
-    I1. A client gets an answer after its command was applied here, or a redirect to the leader. A
-        read without a log entry is answered from the applied state when Raft permits it.
+    I1. A client gets a response after its command was applied here, or a redirect to the leader. A
+        read without a log entry is served from the applied state when Raft permits it.
     I2. Raft's own invariants are asserted after each step.
 
-Not here: the checks of a hunt (`oracles.py`).
+The invariants of a hunt are checked in `oracles.py`.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ from simswarm.hunt.raft.kv_state_machine import (
     Expired,
     KVStateMachine,
     Redirect,
-    entry_data,
-    stamped,
+    encode_with_timestamp,
+    frame_to_entry_data,
 )
 from simswarm.hunt.raft.plan import Change, Plan, raft_id
 from simswarm.hunt.register_commands import Command, decode_command
@@ -63,8 +63,8 @@ from simswarm.swarm.wire.consensus import TransportMessage
 _RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
 
 
-class Applied(Value, frozen=True):
-    """An entry that was applied in the last step, its key's value afterwards, and its output."""
+class AppliedEntry(Value, frozen=True):
+    """A record of an applied log entry, with the key's resulting value and the command's output."""
 
     entry: Entry
     value: str | None
@@ -72,14 +72,14 @@ class Applied(Value, frozen=True):
 
 
 class Proposal(NamedTuple):
-    """A change of membership that a leader has appended: its index, and the new configuration."""
+    """A proposed membership change: its log index and the resulting configuration."""
 
     at: int
     outcome: Membership
 
 
 class OperatorRequests:
-    """The operator's requests, shared by all members of a run."""
+    """Tracks the proposed membership changes and cancelled admin requests of a run."""
 
     def __init__(self) -> None:
         self.proposals: list[Proposal] = []
@@ -89,7 +89,7 @@ class OperatorRequests:
 
 
 class HuntNode:
-    """One member: applies committed commands to its key-value store, and answers clients."""
+    """A Raft member under test: applies commands to its key-value store and responds to clients."""
 
     def __init__(
         self,
@@ -106,30 +106,29 @@ class HuntNode:
         self._operator_requests = operator_requests or OperatorRequests()
         self._out = out
         self.registers = KVStateMachine(plan.session_life)
-        self.applied: list[Applied] = []
+        self.applied: list[AppliedEntry] = []
         """The entries that the last step applied, for checks."""
         self.restored = 0
         """The index of the snapshot that the last step installed, or 0."""
         self.served: list[bool] = []
-        """For each read without an entry that the last step answered: True if the same step
-        received it."""
+        """One flag per log-free read served in the last step: True if it arrived in that step."""
         self._waiting: dict[int, tuple[int, int]] = {}
         """Index → the term of the entry, and the call that waits for it."""
         self._reads: dict[int, tuple[int, str]] = {}
         """Number of a read → the call that waits for it, and the key."""
-        # no number is used twice, not even by another boot: an answer may come very late
+        # Start at a random id, so that a late response to an earlier boot matches no new read.
         self._last_read = entropy.fork("reads").integer(0, 1 << 40)
         self._last_earlier_read = self._last_read
         """Number of the last read that was requested before this step."""
         self._session_life = plan.session_life
         self._encrypted = plan.encrypted
-        settings = _settings(plan, config, pre_vote=pre_vote)
+        settings = _build_settings(plan, config, pre_vote=pre_vote)
         self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
         self.raw = self.consensus.raw
         self.wal = self.consensus.wal
 
-    def forgotten_read(self) -> int:
-        """Return the number of a read that Raft has lost while its client still waits, or 0."""
+    def find_dropped_read(self) -> int:
+        """Return the id of a pending client read that Raft no longer tracks, or else 0."""
         if not self._reads:
             return 0
         reads, own = self.raw.raft.reads, self.raw.raft.id
@@ -148,7 +147,7 @@ class HuntNode:
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
     def step(self, input: Input, now: Now) -> list[Effect]:
-        """React to one input."""
+        """Handle one input, and return the resulting effects."""
         self._out.now = now
         if self.applied or self.served or self.restored:
             self.applied, self.served, self.restored = [], [], 0
@@ -160,13 +159,13 @@ class HuntNode:
         elif type(input) is TimerFired:
             consensus.on_timer(input.key.name)
         elif type(input) is Written:
-            consensus.written(input)
+            consensus.on_write_completed(input)
         elif type(input) is Call:
             self.on_call(input)
         elif type(input) is PeerLost:
-            consensus.peer_lost(input.target, input.channel)
+            consensus.on_peer_lost(input.target, input.channel)
         elif type(input) is CallCancelled:
-            self._forget(input.id)
+            self._forget_cancelled_call(input.id)
         elif type(input) is Shutdown:
             self._out.halt("asked to stop")
         consensus.process_ready()
@@ -183,55 +182,55 @@ class HuntNode:
 
     def on_call(self, call: Call) -> None:
         """Propose a client's command, or redirect the client to the leader."""
-        data = entry_data(call.frame)
+        data = frame_to_entry_data(call.frame)
         command = decode_command(data)
         if command.op == GET:
             self._last_read += 1
             if self.consensus.read_index(self._last_read):
                 self._reads[self._last_read] = (call.id, command.key)
             else:
-                self._refuse(call.id)
+                self._redirect_to_leader(call.id)
             return
         if command.client == OPERATOR:
             self._on_operator_request(call.id, command)
             return
         if self._session_life:
-            data = stamped(command, self._out.now.wall // MILLISECOND)
+            data = encode_with_timestamp(command, self._out.now.wall // MILLISECOND)
         index = self.consensus.raw.propose(data)
         if index is None:
-            self._refuse(call.id)
+            self._redirect_to_leader(call.id)
         else:
             self._waiting[index] = (self.raw.raft.term, call.id)
 
-    def _refuse(self, call: int) -> None:
+    def _redirect_to_leader(self, call: int) -> None:
         leader = self.consensus.leader
         self._out.reply(call, Redirect("" if leader is None else leader.name))
 
-    def _forget(self, call: int) -> None:
+    def _forget_cancelled_call(self, call: int) -> None:
         """Forget a call that its client has cancelled."""
         self._reads = {number: read for number, read in self._reads.items() if read[0] != call}
-        self._waiting = {at: held for at, held in self._waiting.items() if held[1] != call}
+        self._waiting = {at: waiter for at, waiter in self._waiting.items() if waiter[1] != call}
 
     # ── the state machine ────────────────────────────────────────────────────────────────────
 
     def apply(self, entry: Entry) -> None:
-        """Apply a committed entry to the key-value store, and answer its client."""
+        """Apply a committed entry to the key-value store, and respond to its client."""
         registers, data = self.registers, entry.data
         if not data or entry.kind is not EntryKind.NORMAL:
             registers.skip(entry.index)
-            self.applied.append(Applied(entry, None, None))
+            self.applied.append(AppliedEntry(entry, None, None))
             return
         output = registers.apply(entry.index, data)
         value = registers.values.get(decode_command(data).key)
         applied_output = None if output is EXPIRED else output
-        self.applied.append(Applied(entry, value, applied_output))
+        self.applied.append(AppliedEntry(entry, value, applied_output))
         term, call = self._waiting.pop(entry.index, (0, 0))
         if term == entry.term:
-            answer = output if isinstance(output, Expired) else Done(output, entry.index)
-            self._out.reply(call, answer)
+            response = output if isinstance(output, Expired) else Done(output, entry.index)
+            self._out.reply(call, response)
 
     def capture(self) -> Capture:
-        """Return the present state of the key-value store, for a snapshot."""
+        """Capture the current state of the key-value store for a snapshot."""
         state = self.registers.snapshot()
         yield
         return state
@@ -240,47 +239,49 @@ class HuntNode:
         """Replace the key-value store by the content of a snapshot at this index."""
         self.registers.restore(data)
         if self.registers.index != index:
-            raise StorageCorrupt(f"a snapshot of entry {self.registers.index} stands at {index}")
+            raise StorageCorrupt(
+                f"the snapshot at index {index} contains the state of index {self.registers.index}"
+            )
         self.restored = index
 
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
     def on_soft_state(self, soft: SoftState) -> None:
-        """Do nothing: waiting clients are answered when entries are applied."""
+        """Ignore role and leader changes; clients get their responses when entries are applied."""
 
     def on_read(self, state: ReadState) -> None:
-        """Answer a read from the applied state, or refuse it if it has failed."""
+        """Serve a read from the applied state, or refuse it if it has failed."""
         call, key = self._reads.pop(state.request, (0, ""))
         if not call:
             return
         if state.index is None:
-            self._refuse(call)
+            self._redirect_to_leader(call)
             return
         registers = self.registers
         self.served.append(state.request > self._last_earlier_read)
         self._out.reply(call, Done(registers.values.get(key), registers.index))
 
     def on_members_changed(self) -> None:
-        """Do nothing: the checks read the configuration themselves."""
+        """Ignore membership changes; the invariant checks read the configuration directly."""
 
     def on_removed(self) -> None:
         """Stop the member after its removal."""
         self._out.halt(REMOVED)
 
     def on_idle(self) -> bool:
-        """Return False: there is no other work."""
+        """Return False, because this node has no background work to do when Raft is idle."""
         return False
 
     # ── the operator ─────────────────────────────────────────────────────────────────────────
 
     def _on_operator_request(self, call: int, request: Command) -> None:
-        """Carry out a request of the operator, or refuse it."""
+        """Handle an admin request, such as a membership change or a leadership transfer."""
         if request.number <= self._operator_requests.cancelled:
-            self._refuse(call)
+            self._redirect_to_leader(call)
             return
         match request.op:
             case "change":
-                self._on_change(call, decode_change(bytes.fromhex(request.input)))
+                self._propose_membership_change(call, decode_change(bytes.fromhex(request.input)))
                 return
             case "transfer":
                 done = self.consensus.raw.transfer_leadership(raft_id(request.key))
@@ -293,16 +294,16 @@ class HuntNode:
                     self.consensus.keys.rotate()
         self._out.reply(call, Done(done))
 
-    def _on_change(self, call: int, change: ConfChange) -> None:
+    def _propose_membership_change(self, call: int, change: ConfChange) -> None:
         before = self.raw.raft.membership
-        index = self.consensus.propose_change(change, self._added_members(change))
+        index = self.consensus.propose_change(change, self._list_added_members(change))
         if index is None:
-            self._refuse(call)
+            self._redirect_to_leader(call)
             return
         self._operator_requests.proposals.append(Proposal(index, changed(before, change)))
         self._out.reply(call, Done(None, index))
 
-    def _added_members(self, change: ConfChange) -> list[Member]:
+    def _list_added_members(self, change: ConfChange) -> list[Member]:
         """Return the members that a change adds, with their addresses."""
         known = member_ids(self.raw.raft.membership)
         return [
@@ -313,7 +314,7 @@ class HuntNode:
 
 
 class HaltedMember:
-    """A member whose disk can't be read: it stops as soon as it has started."""
+    """A placeholder for a member that halted at startup because its disk is corrupt."""
 
     def step(self, input: Input, now: Now) -> list[Effect]:
         """Do nothing: the member has stopped."""
@@ -321,7 +322,7 @@ class HaltedMember:
 
 
 class MemberBooter:
-    """Boots the members of one plan for the simulator."""
+    """A factory that creates a Raft member whenever the simulator starts or restarts it."""
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
@@ -333,7 +334,7 @@ class MemberBooter:
     def boot(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
-        """Create a member from its disk, and return it with its first effects."""
+        """Start a member from its disk contents; return the member and its startup effects."""
         out = Outbox(codec.encode, now)
         plan, name = self._plan, config.name
         boots = self._boots[name] = self._boots.get(name, 0) + 1
@@ -358,7 +359,7 @@ class MemberBooter:
         return node, out.drain()
 
 
-def _settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupSettings:
+def _build_settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupSettings:
     """Return the Raft configuration of a member."""
     raft = RaftConfig(
         next(member.raft_id for member in config.members if member.name == config.name),
@@ -387,6 +388,6 @@ def _settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupSetting
     )
 
 
-def members_of(plan: Plan) -> tuple[Member, ...]:
+def build_members(plan: Plan) -> tuple[Member, ...]:
     """Return the initial and standby members of a plan."""
     return tuple(Member(number, name, name) for number, name in enumerate(plan.machines, 1))

@@ -1,4 +1,4 @@
-"""Sends the requests of an operator to the members, and bursts of writes.
+"""Simulates an operator who sends administrative requests and bursts of writes to a Raft group.
 
     Change ──> boot the new member ──> ask the leader repeatedly ──> accepted, or too late
     Transfer, Campaign, Rotate ──> ask once
@@ -9,10 +9,10 @@ A request reaches a member as a call, like a client's command.
 Invariants:
     I1. An id is used once: a member whose removal was requested is never added again, and a new
         member's disk is empty.
-    I2. The last voter stays.
+    I2. The last voter is never removed or demoted.
 
 Source: THESIS 3.10, 4; raft-and-faults catalogue of faults (operator).
-Not here: what a member does with it (`node.py`), when a change may be proposed (`raft/`).
+Requests are handled in `node.py`. The preconditions of a membership change are checked in `raft/`.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ OnReply = Callable[[object], None] | None
 
 @dataclass(eq=False, repr=False)
 class Operator:
-    """Sends membership changes and other requests to the leader."""
+    """A simulated administrator that requests membership changes and leadership transfers."""
 
     _world: World
     _plan: Plan
@@ -69,7 +69,7 @@ class Operator:
     _count: int = 0
 
     @property
-    def has_asked_for_transfer(self) -> bool:
+    def has_requested_leadership_transfer(self) -> bool:
         """True if a leader was asked to hand over its leadership."""
         return self._fired[TRANSFER] > 0
 
@@ -79,41 +79,41 @@ class Operator:
         self._requests.cancelled = self._count
 
     def begin(self, request: Change | Transfer | Campaign | Rotate | Burst) -> None:
-        """Send a request of the plan."""
+        """Send a planned request, such as a membership change, to the Raft group."""
         match request:
             case Change(span=span):
-                self._attempt(request, self._world.now + span * MILLISECOND)
+                self._attempt_membership_change(request, self._world.now + span * MILLISECOND)
             case Transfer(node=node):
-                if leader := self._inspector.leader(self._world):
-                    self._request(leader, TRANSFER, self._resolve(node))
+                if leader := self._inspector.find_leader(self._world):
+                    self._send_admin_request(leader, TRANSFER, self._resolve_target(node))
             case Campaign(node=node):
-                for name in self._plan.machines if node == ANY else (self._resolve(node),):
+                for name in self._plan.machines if node == ANY else (self._resolve_target(node),):
                     if name:
-                        self._request(name, CAMPAIGN, name)
+                        self._send_admin_request(name, CAMPAIGN, name)
             case Rotate(node=node):
-                if name := self._resolve(node):
-                    self._request(name, ROTATE, name)
+                if name := self._resolve_target(node):
+                    self._send_admin_request(name, ROTATE, name)
             case Burst(node=node, count=count):
-                self._write_burst(self._resolve(node), count)
+                self._write_burst(self._resolve_target(node), count)
 
     def change(self, change: ConfChange) -> None:
-        """Ask the leader for a change of membership, once."""
-        if leader := self._inspector.leader(self._world):
-            self._ask(leader, change)
+        """Request a membership change from the leader, without retrying."""
+        if leader := self._inspector.find_leader(self._world):
+            self._send_membership_change(leader, change)
 
-    def _resolve(self, node: str) -> str:
-        return self._inspector.leader(self._world) if node == LEADER else node
+    def _resolve_target(self, node: str) -> str:
+        return self._inspector.find_leader(self._world) if node == LEADER else node
 
-    def _call(self, name: str, command: Command, on_reply: OnReply = None) -> None:
+    def _send_command(self, name: str, command: Command, on_reply: OnReply = None) -> None:
         timeout = self._plan.max_election_timeout * MILLISECOND
         self._world.call(name, command, on_reply or (lambda _: None), timeout)
 
-    def _request(self, name: str, op: str, subject: str) -> None:
+    def _send_admin_request(self, name: str, op: str, target_member: str) -> None:
         self._count += 1
-        command = Command(OPERATOR, self._count, op, subject)
-        if subject and self._world.host(name).up:
+        command = Command(OPERATOR, self._count, op, target_member)
+        if target_member and self._world.host(name).up:
             self._fired[op] += 1
-            self._call(name, command)
+            self._send_command(name, command)
 
     def _write_burst(self, name: str, count: int) -> None:
         if not name or not self._world.host(name).up:
@@ -122,40 +122,44 @@ class Operator:
         for _ in range(count):
             self._count += 1
             command = Command(BURST_CLIENT, self._count, "write", "crowd", str(self._count))
-            self._call(name, command)
+            self._send_command(name, command)
 
     # ── membership ───────────────────────────────────────────────────────────────────────────
 
-    def _attempt(self, request: Change, until: int) -> None:
-        """Ask the leader for a change, again and again until it is accepted or the time is up."""
+    def _attempt_membership_change(self, request: Change, until: int) -> None:
+        """Request a membership change, and retry until it is accepted or `until` has passed."""
         world = self._world
         if self._stopped or world.now > until:
             return
-        leader = self._inspector.leader(world)
+        leader = self._inspector.find_leader(world)
         node = world.host(leader).node if leader else None
         if isinstance(node, HuntNode):
-            change = self._change(request, node.raw.raft.membership)
+            change = self._build_conf_change(request, node.raw.raft.membership)
             if change is not None:
                 self._boot_new_member(request)
-                self._ask(leader, change, partial(self._on_reply, request, until))
+                self._send_membership_change(
+                    leader, change, partial(self._on_reply, request, until)
+                )
                 return
-        self._retry(request, until)
+        self._retry_membership_change(request, until)
 
-    def _on_reply(self, request: Change, until: int, answer: object) -> None:
-        if isinstance(answer, Done):
+    def _on_reply(self, request: Change, until: int, response: object) -> None:
+        if isinstance(response, Done):
             self._fired["change"] += 1
         else:
-            self._retry(request, until)
+            self._retry_membership_change(request, until)
 
-    def _retry(self, request: Change, until: int) -> None:
-        attempt = partial(self._attempt, request)
+    def _retry_membership_change(self, request: Change, until: int) -> None:
+        attempt = partial(self._attempt_membership_change, request)
         self._world.env.call_in(self._plan.tick * MILLISECOND, attempt, until)
 
-    def _ask(self, leader: str, change: ConfChange, on_reply: OnReply = None) -> None:
+    def _send_membership_change(
+        self, leader: str, change: ConfChange, on_reply: OnReply = None
+    ) -> None:
         self._count += 1
         text = members.encode_change(change).hex()
         command = Command(OPERATOR, self._count, CHANGE, "", text)
-        self._call(leader, command, on_reply)
+        self._send_command(leader, command, on_reply)
 
     def _boot_new_member(self, change: Change) -> None:
         """Start a new member before it is added to the group."""
@@ -164,30 +168,32 @@ class Operator:
         if host is not None and not host.boot_number:
             self._world.boot(name)
 
-    def _change(self, request: Change, before: Membership) -> ConfChange | None:
-        """Return a request as a change of Raft's membership; None if the present configuration
-        doesn't allow it."""
+    def _build_conf_change(self, request: Change, membership: Membership) -> ConfChange | None:
+        """Convert a membership change request to a `ConfChange`.
+
+        Return None if the change is not valid in the current membership.
+        """
         if request.change == "leave":
-            return members.LEAVE if before.outgoing else None
-        name = self._resolve(request.node)
+            return members.LEAVE if membership.outgoing else None
+        name = self._resolve_target(request.node)
         if not name:
             return None
-        id, member_ids = raft_id(name), members.member_ids(before)
+        id, member_ids = raft_id(name), members.member_ids(membership)
         parts: list[MemberChange] = []
         match request.change:
             case "add" | "learn" if id not in member_ids and id not in self._removed:
                 kind = ChangeKind.ADD_VOTER if request.change == "add" else ChangeKind.ADD_LEARNER
                 parts.append(MemberChange(kind, id))
-            case "promote" if id in before.learners:
+            case "promote" if id in membership.learners:
                 parts.append(MemberChange(ChangeKind.ADD_VOTER, id))
-            case "demote" if id in before.voters and len(before.voters) > 1:
+            case "demote" if id in membership.voters and len(membership.voters) > 1:
                 parts.append(MemberChange(ChangeKind.ADD_LEARNER, id))
-            case "remove" if id in member_ids and before.voters != (id,):
+            case "remove" if id in member_ids and membership.voters != (id,):
                 parts.append(MemberChange(ChangeKind.REMOVE, id))
                 self._removed[id] = None
-            case "replace" if id in before.voters:
+            case "replace" if id in membership.voters:
                 by = raft_id(request.by)
-                if by in before.voters or by in self._removed:
+                if by in membership.voters or by in self._removed:
                     return None
                 parts.append(MemberChange(ChangeKind.REMOVE, id))
                 parts.append(MemberChange(ChangeKind.ADD_VOTER, by))

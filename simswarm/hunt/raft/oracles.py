@@ -1,4 +1,4 @@
-"""Checks after every step of a member that it keeps the rules of Raft.
+"""Test oracles that check Raft's invariants after every step of every member.
 
 The rules that every run checks come from `simswarm/check/raft/` (`safety`, `durability`,
 `rules`). This module adds the checks that need a hunt's reference state machine, or its
@@ -6,15 +6,15 @@ guarantee that no member returns without its disk:
 
     terms never decrease                 also across crashes
     durable data is read back            after a crash that keeps synced data
-    only voters start elections          others help a voter at most, when it asks them
+    only voters start elections          non-voters only respond to vote requests
     elected by a majority                of both halves of a joint configuration
     only elected leaders are followed    each in its own term
-    commits need a current-term entry    a leader answers no read before it has committed one
+    commits need a current-term entry    a leader serves no read before it has committed one
     entries come from leaders            a member writes only entries that the term's leader had
-    durable index is correct             entries that a member takes for durable are on its disk
-    follower progress is correct         entries that a leader takes for replicated equal its own
+    durable index is correct             entries that a member considers durable are on its disk
+    follower progress is correct         entries that a leader considers replicated equal its own
     members follow the leader they hear  candidates, too                      member_checks.py
-    live leaders keep their followers    a request for votes takes none away
+    live leaders keep their followers    a vote request doesn't disrupt them
     pre-votes are answered               also those of a smaller term
     election timeouts start elections    on members that hear no leader
     applied entries match the log        on every member
@@ -28,10 +28,10 @@ guarantee that no member returns without its disk:
     every read is answered               or fails; no member forgets one
     no conflict with committed entries   between a member and its leader
     few probes per term                  while a leader looks for the end of a common log
-    no endless loop                      steps and messages under way are limited
+    no endless loop                      steps and pending messages are bounded
 
-Not here: answers to clients (`clients.py`), recovery after the faults (`recovery.py`). The first
-violation ends the run by `InvariantViolated`. Files quote these names.
+Responses to clients are checked in `clients.py`, and recovery in `recovery.py`. The first violation
+ends the run by raising `InvariantViolated`. Hunt files refer to invariants by these names.
 
 Invariants:
     I1. Oracles read members and never change them.
@@ -45,11 +45,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 
-from simswarm.check.raft.ballots import Ballots
+from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
-from simswarm.check.raft.rules import RaftRules, config_text, is_quorum, quorums_overlap
-from simswarm.check.raft.safety import EntryHead, RaftSafety, record_heads
-from simswarm.hunt.raft.found import Checks, raise_violation, violated
+from simswarm.check.raft.rules import RaftRules, format_config, is_quorum, quorums_overlap
+from simswarm.check.raft.safety import EntryHeader, RaftSafety, decode_record_headers
 from simswarm.hunt.raft.member_checks import (
     MEMBER_RULES,
     ElectionTimeoutChecker,
@@ -58,8 +57,9 @@ from simswarm.hunt.raft.member_checks import (
 )
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import Plan, raft_id
-from simswarm.hunt.raft.reference import Reference
-from simswarm.hunt.raft.watchdog import CHECK_EVERY, WorkLimit
+from simswarm.hunt.raft.reference import ReferenceModel
+from simswarm.hunt.raft.violations import Checks, raise_violation, violated
+from simswarm.hunt.raft.watchdog import CHECK_EVERY, StepAndEventLimit
 from simswarm.swarm.base.effects import (
     Call,
     Deliver,
@@ -76,10 +76,10 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.messages import NO_LEADER, AppendEntriesReply, HardState
-from simswarm.swarm.raftmember.group import decode_content
+from simswarm.swarm.raftmember.group import decode_snapshot_content
 from simswarm.swarm.raftmember.keys import KEYS_FILE
-from simswarm.swarm.raftmember.wal import is_segment
-from simswarm.swarm.wire.codec import tag_of, tags, term_of
+from simswarm.swarm.raftmember.wal import is_segment_file
+from simswarm.swarm.wire.codec import decode_term, peek_tag, tags
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
@@ -108,7 +108,7 @@ _RULES = (
 
 
 class Oracles:
-    """Observes all members of a simulated Raft group."""
+    """An observer that checks Raft's safety invariants on every member of a simulated group."""
 
     def __init__(
         self,
@@ -117,17 +117,17 @@ class Oracles:
         network_faults: Mapping[int, None],
         world: World,
     ) -> None:
-        """`network_faults`: those in force."""
+        """Set up the checks. `network_faults` is a live view of the active network faults."""
         self.safety = RaftSafety(clock)
         self.durability = DurableBeforeAcknowledged(clock)
-        self.ballots = Ballots(violated)
+        self.ballots = VoteTracker(violated)
         self.rules = RaftRules(self.safety, self.durability, self.ballots)
         initial_members = range(1, plan.members + 1)
         has_snapshots = plan.snapshot_every > 0
-        self.reference = Reference(initial_members, plan.session_life, snapshots=has_snapshots)
+        self.reference = ReferenceModel(initial_members, plan.session_life, snapshots=has_snapshots)
         checks = self._checks = Checks(*_RULES, *MEMBER_RULES)
         self._require = checks.require
-        self._work_limit = WorkLimit(plan, world, checks)
+        self._work_limit = StepAndEventLimit(plan, world, checks)
         self._steps = 0
         self._network_faults = network_faults
         self._reads_without_log = plan.reads != "log"
@@ -159,14 +159,14 @@ class Oracles:
         counts.update(self._checks.counts)
         return dict(counts)
 
-    def count(self, probe: str) -> None:
-        """Count an event that must happen sometimes, so that a hunt tests it at all."""
-        self.counters[probe] = self.counters.get(probe, 0) + 1
+    def count(self, event_name: str) -> None:
+        """Increment the coverage counter of a notable event, such as "snapshot installed"."""
+        self.counters[event_name] = self.counters.get(event_name, 0) + 1
 
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """A member has booted from a disk with these contents."""
+        """Check a member that has just booted from its disk."""
         node = host.node
         if not isinstance(node, HuntNode):
             self.count("disk refused")
@@ -175,64 +175,66 @@ class Oracles:
         state.node, state.raft, state.log = node, raft, raft.log
         state.led = state.pending = 0
         state.config, state.snapshot = raft.membership, None
-        state.election.booted(raft)
-        state.followed = self.safety.booted(host.name, node.consensus.recovered)
-        self.durability.booted(host.name, node.consensus.recovered)
+        state.election.on_boot(raft)
+        state.followed = self.safety.on_boot(host.name, node.consensus.recovered)
+        self.durability.on_boot(host.name, node.consensus.recovered)
         if state.kept:
-            kept, back = state.kept, self.durability.durable(host.name)
-            text = "{} had {} durable entries when it crashed, now {}"
-            self._require("durable data is read back", back >= kept, text, host.name, kept, back)
-        self.ballots.booted(host.name, raft.term, raft.vote)
+            kept, recovered = state.kept, self.durability.get_durable_index(host.name)
+            text = "{} had {} durable entries when it crashed, but recovered only {}"
+            self._require(
+                "durable data is read back", recovered >= kept, text, host.name, kept, recovered
+            )
+        self.ballots.on_boot(host.name, raft.term, raft.vote)
         if any(type(effect) is Write for effect in effects) and node.consensus.recovered:
             self.count("torn tail cut")
-        state.member = self.rules.booted(host.name, raft, 0)
-        self._check_step(state, effects)
+        state.member = self.rules.on_boot(host.name, raft, 0)
+        self._check_member_after_step(state, effects)
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
-        """A member has taken a step; its effects are not performed yet."""
+        """Check the invariants after a member has handled an input, before its I/O is performed."""
         self._steps += 1
         if not self._steps % CHECK_EVERY:
             self._work_limit.check(self._steps, self.safety.committed)
         state, tag = self._states[host.name], 0
         if type(input) is Deliver:
-            tag = tag_of(input.frame)
+            tag = peek_tag(input.frame)
         elif type(input) is Written:
-            self.rules.written(host.name, input)
+            self.rules.on_write_completed(host.name, input)
             if input.error is None:
                 self._check_durable_index(state)
             else:
                 self.count("write failed")
         if self._leases and state.led and reads.has_lease(state.raft):
             led, newest = state.led, self._newest
-            text = "{} has a lease of term {}, and term {} a leader"
+            text = "{} holds a lease for term {}, but term {} already has a leader"
             self._require("a lease is exclusive", led >= newest, text, state.name, led, newest)
         state.election.check(state.raft, input, tag, effects)
-        self._check_step(state, effects, input)
+        self._check_member_after_step(state, effects, input)
         if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
-            self._on_acknowledged(state, input)
+            self._check_follower_progress(state, input)
             self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
         elif type(input) is Call and self._reads_without_log:
-            forgotten = state.node.forgotten_read()
-            text = "{} has forgotten read {}, and a client waits for it"
+            forgotten = state.node.find_dropped_read()
+            text = "{} dropped read {}, for which a client is still waiting"
             self._require("every read is answered", not forgotten, text, state.name, forgotten)
 
     def on_record(self, record: TraceRecord) -> None:
-        """Count elections."""
+        """Increment the election counter if the trace record reports a new leader."""
         if record.kind == "raft.role" and record.get("role") == "leader":
             self.counters["elections"] += 1
 
     def on_crash(self, host: Host) -> None:
         """Record a crash: messages that have not been sent are lost."""
-        self.rules.crashed(host.name)
-        state, durable = self._states[host.name], self.durability.durable(host.name)
+        self.rules.on_crash(host.name)
+        state, durable = self._states[host.name], self.durability.get_durable_index(host.name)
         if state.node.wal.is_deferring:
-            # a leader's snapshot is on its way to the disk: once there, it stands for the log
+            # A leader's snapshot is being written; once durable, it replaces the log.
             durable = min(durable, state.log.persisted)
         state.kept = durable
 
     # ── one step ─────────────────────────────────────────────────────────────────────────────
 
-    def _check_step(
+    def _check_member_after_step(
         self, state: MemberState, effects: list[Effect], input: Input | None = None
     ) -> None:
         raft, node, name = state.raft, state.node, state.name
@@ -245,14 +247,14 @@ class Oracles:
         leads = raft.role is Role.LEADER
         won = leads and state.led != raft.term
         if won:
-            self._on_elected(state)
+            self._on_leader_elected(state)
         if won or state.log.committed != state.followed.commit:
             self._on_commit(state)
         if node.wal.deferred is None:
-            self.rules.observe(state.member)
-        reconfigured = bool(node.restored or node.applied) and self._on_applied(state)
+            self.rules.check_after_step(state.member)
+        reconfigured = bool(node.restored or node.applied) and self._check_applied_entries(state)
         if reconfigured or raft.membership is not state.config:
-            self._on_configured(state)
+            self._check_applied_configuration(state)
         if raft.snapshot is not state.snapshot:
             self._on_snapshot(state)
         if leads:
@@ -261,16 +263,19 @@ class Oracles:
             state.led = 0
             if raft.leader != NO_LEADER:
                 holds = self._leaders.get(raft.term) == raft.leader
-                rule, text = "only elected leaders are followed", "{} follows m{} in term {}"
+                rule, text = (
+                    "only elected leaders are followed",
+                    "{} follows m{}, which was not elected leader of term {}",
+                )
                 self._require(rule, holds, text, name, raft.leader, raft.term)
         if node.served:
-            self._on_served(state)
+            self._check_served_reads(state)
 
     def _on_leader(self, state: MemberState) -> None:
         raft = state.raft
         self._ends[raft.term] = state.log.last_index
         if raft.pending_change != state.pending:
-            self._on_proposed(state)
+            self._check_proposed_membership_change(state)
         if raft.transferee != state.transferee:
             if state.transferee and state.led == raft.term:
                 self.count("transfer abandoned")
@@ -278,72 +283,82 @@ class Oracles:
         state.led = raft.term
 
     def _on_effects(self, state: MemberState, effects: list[Effect]) -> None:
-        # in their order: a promise may rest on a write of the same step
+        # Order matters: a message may depend on a write from the same step.
         for effect in effects:
             if type(effect) is Send:
-                self.rules.sent(state.name, effect)
+                self.rules.on_send(state.name, effect)
             elif type(effect) is Write:
                 if effect.mode is WriteMode.REPLACE and effect.file == KEYS_FILE:
                     self.count("keys written anew")
-                elif effect.mode is WriteMode.REPLACE and is_segment(effect.file):
+                elif effect.mode is WriteMode.REPLACE and is_segment_file(effect.file):
                     self.count("segment begun")
-                if write := state.node.wal.plaintext(effect):
+                if write := state.node.wal.get_plaintext_write(effect):
                     self._on_log_write(state, write)
 
     def _on_log_write(self, state: MemberState, write: Write) -> None:
-        heads, followed = record_heads(write.records), state.followed
+        heads, followed = decode_record_headers(write.records), state.followed
         for head in heads:
             if type(head) is HardState:
-                self.ballots.wrote(state.name, head, write.token)
-            elif type(head) is EntryHead:
+                self.ballots.on_write_requested(state.name, head, write.token)
+            elif type(head) is EntryHeader:
                 self._on_entry(state, head)
-        if heads and type(heads[0]) is EntryHead and heads[0].index <= followed.last:
+        if heads and type(heads[0]) is EntryHeader and heads[0].index <= followed.last:
             self.count("entry replaced")
         # A term that a member has won by its own vote alone is used again if the disk forgets it.
         # No other member has seen its entries then, so they are not compared.
         known, followed.known = followed.known, followed.known and not state.raft.term_unwritten
-        self.rules.wrote(state.name, write, heads)
+        self.rules.on_write_requested(state.name, write, heads)
         followed.known = known
 
-    def _on_entry(self, state: MemberState, entry: EntryHead) -> None:
-        """A member writes an entry: its own as a leader, or one that it was sent."""
+    def _on_entry(self, state: MemberState, entry: EntryHeader) -> None:
+        """Check that an entry that a member writes was created by the leader of its term."""
         term, raft = entry.term, state.raft
         if raft.role is not Role.LEADER or raft.term != term:
             holds = entry.index <= self._ends.get(term, 0)
-            text = "{} writes entry {} of term {}, which its leader never had"
+            text = "{} wrote entry {} of term {}, which the leader of that term never created"
             self._require("entries come from leaders", holds, text, state.name, entry.index, term)
 
     def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
-        """Check that a member without a vote starts no election when its timer expires."""
-        asks = any(type(one) is Send and tag_of(one.frame) == VOTE_REQUEST for one in effects)
-        text = "{} stands for election, and has no vote in {}"
-        config = config_text(state.raft.membership)
+        """Check that a non-voting member doesn't start an election when its timer expires."""
+        asks = any(
+            type(effect) is Send and peek_tag(effect.frame) == VOTE_REQUEST for effect in effects
+        )
+        text = "{} started an election, but is not a voter in {}"
+        config = format_config(state.raft.membership)
         self._require("only voters start elections", not asks, text, state.name, config)
 
     def _check_durable_index(self, state: MemberState) -> None:
-        believed, durable = state.raft.log.persisted, self.durability.durable(state.name)
-        rule, text = "durable index is correct", "{} counts on entry {}; its disk holds {}"
+        believed, durable = state.raft.log.persisted, self.durability.get_durable_index(state.name)
+        rule, text = (
+            "durable index is correct",
+            "{} considers entry {} durable, but the log on its disk ends at entry {}",
+        )
         self._require(rule, believed <= durable, text, state.name, believed, durable)
 
-    def _on_acknowledged(self, state: MemberState, delivery: Deliver) -> None:
+    def _check_follower_progress(self, state: MemberState, delivery: Deliver) -> None:
         """Compare the progress that a leader has recorded with the follower's log."""
         source = delivery.source
-        self.rules.acknowledged(state.member, source, term_of(delivery.frame))
+        self.rules.on_acknowledgement(state.member, source, decode_term(delivery.frame))
         other = self._states[source]
         progress = state.raft.progress.get(other.raft.id)
         if progress is None or other.raft.term != state.raft.term:
             return
         if state.node.wal.deferred or other.node.wal.deferred:
             return  # a log on disk is about to be replaced by a snapshot
-        own, its = state.followed.at(progress.match), other.followed.at(progress.match)
-        if own is not None and its is not None:
-            text = "{0} believes that {1} holds {2} entries; it holds another entry {2}"
+        leader_entry, follower_entry = (
+            state.followed.at(progress.match),
+            other.followed.at(progress.match),
+        )
+        if leader_entry is not None and follower_entry is not None:
+            text = "{0} records match index {2} for {1}, but their entries at that index differ"
             rule = "follower progress is correct"
-            self._require(rule, own == its, text, state.name, source, progress.match)
+            self._require(
+                rule, leader_entry == follower_entry, text, state.name, source, progress.match
+            )
 
     # ── elections and commits ────────────────────────────────────────────────────────────────
 
-    def _on_elected(self, state: MemberState) -> None:
+    def _on_leader_elected(self, state: MemberState) -> None:
         raft, config = state.raft, state.config
         self._leaders.setdefault(raft.term, raft.id)
         self._newest = max(self._newest, raft.term)
@@ -354,34 +369,40 @@ class Oracles:
                 self.count("transfer done")
                 other.transferee = 0
         state.transferee = 0
-        voters = [raft_id(name) for name in self.ballots.voters(raft.term, raft.id)]
-        # its own vote counts before it is durable: nothing is heard of it before
+        voters = [raft_id(name) for name in self.ballots.get_voters(raft.term, raft.id)]
+        # The leader's own vote counts before it is durable: no message reveals it until then.
         holds = is_quorum(config, [raft.id, *voters])
         names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
-        text = "{} leads term {} with the votes of {}"
+        text = "{} leads term {} with only the votes of {}"
         self._require("elected by a majority", holds, text, state.name, raft.term, names)
         committed = self.reference.config
-        holds, text = quorums_overlap(config, committed), "{} is elected by {}; {} is committed"
-        configs = config_text(config), config_text(committed)
+        holds, text = (
+            quorums_overlap(config, committed),
+            "{} was elected in configuration {}, but the committed configuration is {}",
+        )
+        configs = format_config(config), format_config(committed)
         self._require("quorums overlap", holds, text, state.name, *configs)
 
     def _on_commit(self, state: MemberState) -> None:
-        """A member's commit index has moved, or it has won an election."""
+        """Check Raft's safety invariants after a member's commit index changes or it is elected."""
         raft, name = state.raft, state.name
         if state.node.wal.is_deferring:
-            return  # a leader's snapshot is on its way to the disk, and the log begins after it
-        self.safety.stepped(name, raft)
+            return  # a leader's snapshot is still being written, and the log begins after it
+        self.safety.on_step(name, raft)
         if self.safety.committed > self.counters["commits"]:
             self.counters["commits"] = self.safety.committed
             self._commit_term = max(self._commit_term, raft.term)
 
     # ── applied entries ──────────────────────────────────────────────────────────────────────
 
-    def _on_applied(self, state: MemberState) -> bool:
-        """Return True if a member has applied a membership change."""
+    def _check_applied_entries(self, state: MemberState) -> bool:
+        """Compare a member's newly applied entries with the reference model.
+
+        Return True if any of the entries is a membership change.
+        """
         node, reference, name = state.node, self.reference, state.name
         if node.restored:
-            self._on_restored(state)
+            self._check_installed_snapshot(state)
         effects, changes = reference.effects, False
         for applied in node.applied:
             entry, value, output = applied.entry, applied.value, applied.output
@@ -389,20 +410,25 @@ class Oracles:
             changes = changes or entry.kind is EntryKind.CONFIG
             if index == len(effects):
                 reference.apply(entry)
-                self._require("exactly once", not reference.twice, "{}", reference.twice)
+                self._require(
+                    "exactly once", not reference.duplicate_effect, "{}", reference.duplicate_effect
+                )
                 if entry.kind is EntryKind.CONFIG:
-                    self._count_change(entry)
+                    self._count_membership_change(entry)
             rule = "applied entries match the log"
             if index >= len(effects):
-                violated(rule, f"{name} applies entry {index}, nobody has applied {len(effects)}")
+                violated(
+                    rule,
+                    f"{name} applied entry {index} before any member applied entry {len(effects)}",
+                )
             _, expected, expected_output = effects[index]
             holds = value == expected and output == expected_output
-            text = "{} applied entry {}: {!r}, {!r}; by the log: {!r}, {!r}"
+            text = "{} applied entry {} with value {!r} and output {!r}; expected {!r} and {!r}"
             self._require(rule, holds, text, name, index, value, output, expected, expected_output)
         return changes
 
-    def _count_change(self, entry: Entry) -> None:
-        """Count what an entry has changed in the configuration, if anything."""
+    def _count_membership_change(self, entry: Entry) -> None:
+        """Update the coverage counters for a membership change entry."""
         since, after = self.reference.configs[-1]
         if since != entry.index:
             return
@@ -415,61 +441,74 @@ class Oracles:
             self._joint_term = entry.term
         elif before.outgoing and entry.term != self._joint_term:
             self.count("joint configuration left by another leader")
-        was, now = members.member_ids(before), members.member_ids(after)
-        if any(id not in was for id in now):
+        old_ids, new_ids = members.member_ids(before), members.member_ids(after)
+        if any(id not in old_ids for id in new_ids):
             self.count("member added")
-        if any(id in before.learners and id in after.voters for id in now):
+        if any(id in before.learners and id in after.voters for id in new_ids):
             self.count("learner promoted")
-        for id in was:
-            if id not in now:
+        for id in old_ids:
+            if id not in new_ids:
                 self.count("leader removed" if self._states[f"m{id}"].led else "member removed")
 
-    def _on_restored(self, state: MemberState) -> None:
-        """A member has taken over a leader's snapshot."""
+    def _check_installed_snapshot(self, state: MemberState) -> None:
+        """Compare a member's state with the reference model after it has installed a snapshot."""
         index = state.node.restored
         self.count("snapshot installed")
         node, rule = state.node, "snapshots match the log"
-        text = "{} takes over a snapshot of entry {}, applied by nobody"
+        text = "{} installed a snapshot at entry {}, which no member has applied"
         self._require(rule, index <= self.reference.index, text, state.name, index)
         if not node.applied:
             holds = node.registers.snapshot() == self.reference.snapshot(index)
-            text = "{}'s registers after the snapshot of entry {} differ from the log"
+            text = "{}'s state after installing snapshot {} doesn't match the committed log"
             self._require(rule, holds, text, state.name, index)
 
     def _on_snapshot(self, state: MemberState) -> None:
-        """A member has made a snapshot, or has been sent one."""
+        """Compare a member's newly created or received snapshot with the reference model."""
         snapshot = state.raft.snapshot
         state.snapshot = snapshot
-        assert snapshot is not None, "a snapshot is only replaced by a newer one"
+        assert snapshot is not None, "expected the Raft member to have a snapshot"
         index, reference = snapshot.index, self.reference
         if state.node.wal.is_deferring and index <= self.safety.committed:
-            has_entry = self.safety.agrees(state.name, index)
-            text = "{} has entry {}, and gives its log up for a snapshot of that"
+            has_entry = self.safety.has_committed_prefix(state.name, index)
+            text = "{} already has entry {}, but discards its log for a snapshot at that index"
             self._require("snapshots retain later entries", not has_entry, text, state.name, index)
         if index > reference.index:
-            return  # it is on the way, and looked at when it is taken over
+            return  # the snapshot is checked later, when it is installed
         self.count("snapshot made")
         rule, at = "snapshots match the log", f"{state.name}'s snapshot of entry {index}"
         expected = reference.config_at(index)
-        configs = config_text(snapshot.membership), config_text(expected)
-        self._require(rule, snapshot.membership == expected, "{} has {}, not {}", at, *configs)
+        configs = format_config(snapshot.membership), format_config(expected)
+        self._require(
+            rule,
+            snapshot.membership == expected,
+            "{} has the configuration {}; expected {}",
+            at,
+            *configs,
+        )
         if (by_log := reference.snapshot(index)) is not None:
-            holds = by_log == decode_content(snapshot.data).state
-            self._require(rule, holds, "{} differs from the log", at)
+            holds = by_log == decode_snapshot_content(snapshot.data).state
+            self._require(
+                rule, holds, "{} doesn't match the state that the committed log produces", at
+            )
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────
 
-    def _on_configured(self, state: MemberState) -> None:
+    def _check_applied_configuration(self, state: MemberState) -> None:
         raft = state.raft
         state.config = raft.membership
         expected = self.reference.config_at(raft.log.applied)
         rule = "members agree on the configuration"
-        text = "after entry {} {} is in {}, by the log it is {}"
-        values = raft.log.applied, state.name, config_text(raft.membership), config_text(expected)
+        text = "after entry {}, {} has the configuration {}; expected {}"
+        values = (
+            raft.log.applied,
+            state.name,
+            format_config(raft.membership),
+            format_config(expected),
+        )
         self._require(rule, raft.membership == expected, text, *values)
 
-    def _on_proposed(self, state: MemberState) -> None:
-        """A leader may have proposed a change of membership."""
+    def _check_proposed_membership_change(self, state: MemberState) -> None:
+        """Check the preconditions of a membership change, if the leader has just proposed one."""
         raft, log = state.raft, state.raft.log
         index, state.pending = raft.pending_change, raft.pending_change
         if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
@@ -477,17 +516,17 @@ class Oracles:
         if log.entry(index).kind is not EntryKind.CONFIG:
             return
         rule = "one membership change at a time"
-        text = "{} proposes a change of membership at {} before it has {}"
+        text = "{} proposed a membership change at index {} before it had {}"
         holds = log.term_at(log.committed) == raft.term
         self._require(rule, holds, text, state.name, index, "committed an entry of its own term")
         is_pending = index - 1 > log.applied and log.has_config(log.applied, index - 1)
-        self._require(rule, not is_pending, text, state.name, index, "applied the one before")
+        self._require(rule, not is_pending, text, state.name, index, "applied the previous change")
 
-    def _on_served(self, state: MemberState) -> None:
+    def _check_served_reads(self, state: MemberState) -> None:
         raft = state.raft
         if raft.role is Role.LEADER:
             holds = raft.log.term_at(raft.commit) == raft.term
-            text = "{} answers a read, and has committed nothing in term {}"
+            text = "{} served a read before committing an entry in its term {}"
             self._require("commits need a current-term entry", holds, text, state.name, raft.term)
         for at_once in state.node.served:
             self.count("read without an entry")
@@ -496,6 +535,8 @@ class Oracles:
             elif at_once and self._leases:
                 self.count("read within a lease")
                 holds = self._commit_term <= raft.term
-                text = "{} answers a read by its lease of term {}; term {} has committed"
+                text = (
+                    "{} served a lease read in term {}, but term {} has already committed entries"
+                )
                 terms = raft.term, self._commit_term
                 self._require("a lease is exclusive", holds, text, state.name, *terms)

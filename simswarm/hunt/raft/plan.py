@@ -1,25 +1,24 @@
-"""Plans: the input of one run in a hunt, which is a random search for bugs in a Raft group.
+"""Defines `Plan`, the input of one Raft fuzzing run: cluster settings and a schedule of faults.
 
     plan = settings (how many members, which network, …) + faults, each with its own time
 
-People write and read faults as events of the scenario format. The classes here are their compiled
-form (`planevents.py`), which is cheap enough to generate for a run of 20 ms.
+Users write faults as scenario events. The classes here are their compiled form (`planevents.py`),
+which is cheap enough to generate for a run of 20 ms.
 
-A run depends on its plan alone. `seed` determines latencies, election time-outs and which write a
+A run depends on its plan alone. `seed` determines latencies, election timeouts and which write a
 power loss tears; everything else is explicit. Removing a fault doesn't change the others, so that a
 list of faults can be shortened one by one.
 
 Invariants:
     I1. Equal plans give identical runs.
-    I2. Times are whole milliseconds and probabilities whole percentages, so that files are exact.
+    I2. Times (in milliseconds) and probabilities (in percent) are integers, so files are exact.
     I3. Every plan that `Plan.validate` accepts can be run.
 
 Faults stay within Raft's assumptions: a crash keeps synced data, a disk that reports a write as
 synced has synced it, a member whose disk is lost or damaged never returns under its id, and clocks
 differ no more than leases allow. Under these assumptions every violation is a bug.
 
-Not here: how plans are drawn (`draw.py`), what a fault does (`nemesis.py`), the file's text
-(`planfile.py`).
+Plans are generated in `draw.py`, injected by `nemesis.py` and serialized in `planfile.py`.
 """
 
 from __future__ import annotations
@@ -36,15 +35,18 @@ Milliseconds = int
 Percent = int
 
 LEADER = "leader"
-"""Instead of a name: the leader at that moment. Without a leader the fault has no effect."""
+"""The target that means the current leader. If there is no leader, the fault has no effect."""
 ANY = "any"
-"""Instead of a name: every member."""
+"""The target that means every member."""
 CRASH_EVENTS: tuple[str, ...] = (*get_args(CrashEvent), "effect")
-"""Events at which a member can crash. `effect`: while it handles one input (a step), before the
-nth of the resulting effects, such as messages and disk writes."""
+"""The events that can trigger a crash.
+
+With `effect`, the member crashes while it handles an input, before its nth message, disk write or
+other effect.
+"""
 CHANGES = get_args(MembershipChange)
 READS = ("log", "index", "lease")
-"""Ways to read: by a log entry, by a confirmed read index, or within a lease."""
+"""The read modes: through the Raft log, with ReadIndex, or with a leader lease."""
 MESSAGES = (
     "AppendEntries",
     "AppendEntriesReply",
@@ -70,13 +72,15 @@ FAILING_SHARE: Percent = 30
 TRANSPORTS = ("stream", "datagram")
 NETWORKS = ("perfect", "lan", "slow")
 OUTSIDES = ("down", "cut", "mute", "deaf")
-"""The state of members that are not healed: off; cut off both ways; no longer heard; no longer
-hearing anything. If the healed members must also keep their leader, members of the first two kinds
-return and reach everybody but the leader."""
+"""The possible states of members that are not healed: `down` (powered off), `cut` (partitioned in
+both directions), `mute` (their messages are dropped) and `deaf` (messages to them are dropped). If
+leader stability is checked, `down` and `cut` members return and can reach all members except the
+leader.
+"""
 
 
 class Crash(Value, frozen=True, tag="crash"):
-    """A member crashes and restarts after `down`, unless its disk is lost."""
+    """A fault that crashes a member, and restarts it after `down` ms unless its disk is lost."""
 
     at: Milliseconds
     node: str
@@ -85,7 +89,7 @@ class Crash(Value, frozen=True, tag="crash"):
 
 
 class CrashOnEvent(Value, frozen=True, tag="crash_on_event"):
-    """A member crashes right after a protocol event: the nth one from `at` on."""
+    """A fault that crashes a member at the nth occurrence of a Raft event after time `at`."""
 
     at: Milliseconds
     node: str
@@ -97,7 +101,7 @@ class CrashOnEvent(Value, frozen=True, tag="crash_on_event"):
 
 
 class PowerLoss(Value, frozen=True, tag="power_loss"):
-    """Several members lose power at once, and with it what they had not synced."""
+    """A fault that cuts power to several members at once, discarding their unsynced writes."""
 
     at: Milliseconds
     nodes: tuple[str, ...]
@@ -105,7 +109,7 @@ class PowerLoss(Value, frozen=True, tag="power_loss"):
 
 
 class Pause(Value, frozen=True, tag="pause"):
-    """A member's process is paused."""
+    """A fault that suspends a member's process for `span` milliseconds."""
 
     at: Milliseconds
     node: str
@@ -113,7 +117,7 @@ class Pause(Value, frozen=True, tag="pause"):
 
 
 class Partition(Value, frozen=True, tag="partition"):
-    """No messages pass between the groups. With `times` above 1 the partition comes and goes."""
+    """A network partition between groups of members, repeated `times` times."""
 
     at: Milliseconds
     span: Milliseconds
@@ -122,8 +126,11 @@ class Partition(Value, frozen=True, tag="partition"):
 
 
 class Isolate(Value, frozen=True, tag="isolate"):
-    """One member is cut off: both ways, or only its outgoing (`out`) or incoming (`in`) messages.
-    `company` other members, the next ones in the list, stay connected with it."""
+    """A fault that cuts one member off from the others.
+
+    It blocks both directions, or only the member's outgoing (`out`) or incoming (`in`) messages.
+    The next `company` members in the list stay connected to the isolated member.
+    """
 
     at: Milliseconds
     span: Milliseconds
@@ -133,7 +140,7 @@ class Isolate(Value, frozen=True, tag="isolate"):
 
 
 class Link(Value, frozen=True, tag="link"):
-    """Links from `source` to `target` are impaired; `any` stands for all members."""
+    """A fault that degrades the links from `source` to `target` (`any` means all members)."""
 
     at: Milliseconds
     span: Milliseconds
@@ -147,16 +154,19 @@ class Link(Value, frozen=True, tag="link"):
     drop: tuple[str, ...] = ()
     """Kinds of messages (`MESSAGES`) that are dropped."""
     hold: bool = False
-    """Messages wait, and are delivered when the fault ends."""
+    """True if messages are held back, and delivered when the fault ends."""
     burst: int = 0
-    """Messages are lost in runs of this length; 0: one by one."""
+    """The length of bursts of lost messages; 0 means that losses are independent."""
     bandwidth: int = 0
-    """Bytes a second; 0: no limit."""
+    """The bandwidth in bytes per second; 0 means unlimited."""
 
 
 class BadDisk(Value, frozen=True, tag="disk"):
-    """A member's disk is slow, fails every write (`error`) or some (`failing`), or is `full`. A
-    failed write stops the member; it restarts when the fault ends."""
+    """A fault of one member's disk.
+
+    The disk is slow, fails every write (`error`), fails some writes (`failing`), or is `full`. A
+    failed write stops the member, which restarts when the fault ends.
+    """
 
     at: Milliseconds
     span: Milliseconds
@@ -166,7 +176,7 @@ class BadDisk(Value, frozen=True, tag="disk"):
 
 
 class BadClock(Value, frozen=True, tag="clock"):
-    """A member's clock runs faster by `drift` (slower, if negative), and its wall clock jumps."""
+    """A fault that makes a member's clock drift by `drift` percent and jump by `jump` ms."""
 
     at: Milliseconds
     span: Milliseconds
@@ -176,8 +186,10 @@ class BadClock(Value, frozen=True, tag="clock"):
 
 
 class Corrupt(Value, frozen=True, tag="corrupt"):
-    """A member is killed, and a bit of its log or its snapshot flips. It must refuse to start, and
-    its disk counts as lost."""
+    """A fault that kills a member and flips a bit in its log or snapshot.
+
+    The member must refuse to start, and its disk counts as lost.
+    """
 
     at: Milliseconds
     node: str
@@ -186,7 +198,7 @@ class Corrupt(Value, frozen=True, tag="corrupt"):
 
 
 class Slow(Value, frozen=True, tag="slow"):
-    """A member takes `step` milliseconds to handle each input."""
+    """A fault that slows a member down, so that handling each input takes `step` milliseconds."""
 
     at: Milliseconds
     span: Milliseconds
@@ -195,7 +207,7 @@ class Slow(Value, frozen=True, tag="slow"):
 
 
 class Late(Value, frozen=True, tag="late"):
-    """A member's timers fire up to `lateness` late."""
+    """A fault that delays a member's timers by up to `lateness`."""
 
     at: Milliseconds
     span: Milliseconds
@@ -204,16 +216,16 @@ class Late(Value, frozen=True, tag="late"):
 
 
 class Reset(Value, frozen=True, tag="reset"):
-    """A member's connections break, and messages under way are lost."""
+    """A fault that resets a member's connections, losing the messages in flight."""
 
     at: Milliseconds
     node: str
     half_open: bool = False
-    """The other ends notice when they next send something."""
+    """True if the peers notice the reset only when they next send a message."""
 
 
 class Replay(Value, frozen=True, tag="replay"):
-    """Some messages between members are delivered a second time, `delay` later."""
+    """A fault that duplicates Raft messages, and delivers the copies `delay` milliseconds later."""
 
     at: Milliseconds
     span: Milliseconds
@@ -224,45 +236,45 @@ class Replay(Value, frozen=True, tag="replay"):
 
 
 class Change(Value, frozen=True, tag="change"):
-    """The operator asks the leader for a change of the membership, and retries for `span`."""
+    """A membership change request to the leader, which is retried for up to `span` milliseconds."""
 
     at: Milliseconds
     change: str
     """One of `CHANGES`."""
     node: str
-    """The member; for `add` and `learn` a machine that has never been one."""
+    """The member to change; for `add` and `learn`, a machine that has never been a member."""
     by: str = ""
     """For `replace`: the new member."""
     joint: bool = False
-    """Use a joint configuration even if a simple change would do."""
+    """True to use a joint configuration even if a single-server change would suffice."""
     stay: bool = False
     """Keep the joint configuration until the operator asks to `leave` it."""
     span: Milliseconds = 500
 
 
 class Transfer(Value, frozen=True, tag="transfer"):
-    """The leader is told to transfer leadership to a member."""
+    """A request that the leader transfer its leadership to the member `node`."""
 
     at: Milliseconds
     node: str
 
 
 class Campaign(Value, frozen=True, tag="campaign"):
-    """A member starts an election at once; `any`: all of them."""
+    """A request that a member start an election immediately; `any` means all members."""
 
     at: Milliseconds
     node: str
 
 
 class Rotate(Value, frozen=True, tag="rotate"):
-    """A member encrypts its log with a new key."""
+    """A request that a member rotate the encryption key of its Raft log."""
 
     at: Milliseconds
     node: str
 
 
 class Burst(Value, frozen=True, tag="burst"):
-    """A member gets `count` writes at once, from clients that don't wait for answers."""
+    """A burst of `count` simultaneous writes to one member, sent without waiting for responses."""
 
     at: Milliseconds
     node: str
@@ -298,7 +310,7 @@ def raft_id(name: str) -> int:
     return int(name[1:])
 
 
-def _delay(fault: Fault) -> Milliseconds:
+def _get_delay_added_by_fault(fault: Fault) -> Milliseconds:
     match fault:
         case Link():
             return fault.latency + fault.jitter
@@ -313,31 +325,39 @@ def _delay(fault: Fault) -> Milliseconds:
 
 
 class Plan(Value, frozen=True):
-    """The settings and faults of one run."""
+    """The input of one Raft fuzzing run: cluster settings, client workload and faults."""
 
     seed: int = 1
-    """Determines latencies and election time-outs."""
+    """The random seed, which determines latencies and election timeouts."""
     members: int = 3
+    """The initial number of members."""
     tick: Milliseconds = 50
+    """The interval between Raft ticks, in milliseconds."""
     election_ticks: int = 4
+    """The minimum election timeout, in ticks."""
     pre_vote: bool = False
+    """True if simswarm's own Raft uses PreVote."""
     transport: str = "stream"
     """The transport of Raft messages: streams keep the order; datagrams may be lost or repeated."""
     network: str = "perfect"
+    """The network's quality apart from faults: `perfect`, `lan` or `slow`."""
     message_bytes: int = 65_535
-    """The maximum size of an append; 1: one entry in each."""
+    """The maximum size of an append in bytes; 1 limits each append to a single entry."""
     inflight: int = 256
     """Maximum number of unacknowledged appends per follower."""
     fault_phase: Milliseconds = 3000
-    """Length of the phase with faults. Then a majority is healed, and has to recover."""
+    """The duration of the fault phase in milliseconds, after which a majority is healed."""
     clients: int = 2
+    """The number of concurrent clients."""
     think: Milliseconds = 50
-    """Average time between an answer and a client's next command."""
+    """The mean time in milliseconds between a response and the client's next command."""
     keys: int = 1
+    """The number of registers."""
     retry: bool = True
-    """Clients repeat unanswered commands, with the same number, at another member."""
+    """True if clients retry a timed-out command at another member, with the same sequence number.
+    """
     core: int = 0
-    """Number of members that are healed, at least a majority; 0: all."""
+    """The number of members that are healed (at least a majority); 0 means all."""
     core_first: int = 0
     """The first of the healed members, as an index into the list of members."""
     outside: str = "down"
@@ -345,66 +365,69 @@ class Plan(Value, frozen=True):
     stable: bool = False
     """True if the healed members must also keep their leader for a while."""
     faults: tuple[Fault, ...] = ()
+    """The faults to inject."""
     spares: int = 0
     """Standby machines that changes of the membership may add."""
     check_quorum: bool = True
     snapshot_every: int = 0
-    """Entries between two snapshots; 0: no snapshots."""
+    """The number of entries between two snapshots; 0 disables snapshots."""
     snapshot_keep: int = 0
-    """Log entries that a snapshot leaves for slow followers."""
+    """The number of log entries that are kept after a snapshot, for slow followers."""
     segment_bytes: int = 0
-    """Size of a log segment; 0: one segment holds everything."""
+    """The size of a log segment in bytes; 0 selects the managers' default size."""
     encrypted: bool = False
-    """Logs are encrypted."""
+    """True if the logs are encrypted."""
     reads: str = "log"
     share_of_reads: Percent = 25
     pinned: bool = False
-    """Each client keeps asking one member, whether it leads or not."""
+    """True if each client always contacts the same member, even if it is not the leader."""
     value_bytes: int = 0
-    """Values are padded to this length."""
+    """The length to which written values are padded."""
     session_life: Milliseconds = 0
-    """A client's session expires after this time without a command; 0: never."""
+    """The idle time in milliseconds after which a client session expires; 0 means never."""
     uncommitted_bytes: int = 0
-    """Limit of a leader's uncommitted entries; 0: none."""
+    """The maximum total size of a leader's uncommitted entries; 0 means unlimited."""
     apply_bytes: int = 0
-    """Entries are applied in batches of this size; 0: all at once."""
+    """The maximum size of a batch of applied entries; 0 means unlimited."""
     toggle_pre_vote: bool = False
-    """Members switch pre-vote on and off with every start."""
+    """True if each member toggles pre-vote at every restart."""
     max_steps: int = 0
-    """A run with more steps counts as endless; 0: several times the usual number."""
+    """The limit on simulation steps, which detects infinite loops; 0 selects a default."""
     ops: tuple[str, ...] = ()
-    """The only operations that clients use, each equally often; empty: all."""
+    """The operations that clients choose from, uniformly; empty allows all operations."""
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The members and the standby machines."""
+        """The names of the initial members and of the standby machines."""
         return tuple(f"m{number}" for number in range(1, self.members + self.spares + 1))
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The initial members."""
+        """The names of the initial members."""
         return tuple(f"m{number}" for number in range(1, self.members + 1))
 
     @property
     def step_limit(self) -> int:
-        """The number of steps after which a run counts as endless."""
+        """The number of simulation steps after which an infinite loop is reported."""
         ticks = (self.fault_phase + self.longest_delay) // self.tick
         return self.max_steps or 20_000 + 100 * len(self.machines) * ticks
 
     @property
     def longest_delay(self) -> Milliseconds:
-        """The longest time by which the faults together can delay a message, write, step or timer.
-        Such a delay outlasts the end of its fault."""
-        return sum(map(_delay, self.faults))
+        """The longest delay that all faults together can add to a message, write, step or timer.
+
+        Such a delay can continue after its fault has ended.
+        """
+        return sum(map(_get_delay_added_by_fault, self.faults))
 
     @property
     def majority(self) -> int:
-        """The smallest number of members that can decide."""
+        """The quorum size of the initial membership."""
         return self.members // 2 + 1
 
     @property
     def max_election_timeout(self) -> Milliseconds:
-        """The longest election time-out."""
+        """The longest election timeout."""
         return 2 * self.election_ticks * self.tick
 
     def validate(self) -> None:
@@ -439,11 +462,11 @@ class Plan(Value, frozen=True):
         for op in self.ops:
             _check_choice("ops", op, OPS)
         if self.reads == "lease" and not self.check_quorum:
-            raise InvalidSpec("hunt: lease reads need check_quorum")
+            raise InvalidSpec("hunt: lease reads require check_quorum to be enabled")
         if self.outside == "deaf" and not self.check_quorum:
             raise InvalidSpec(
-                "hunt: outside 'deaf' needs check_quorum: without it a member that sends and"
-                " doesn't hear can keep the others from committing"
+                "hunt: 'outside: deaf' requires check_quorum; otherwise a member that can send"
+                " but not receive can prevent the others from committing"
             )
         for fault in self.faults:
             _check_range("at", fault.at, 0, 3_600_000)
@@ -476,11 +499,11 @@ class Plan(Value, frozen=True):
             case Partition(groups=groups):
                 placed = [name for group in groups for name in group]
                 if len(placed) != len(dict.fromkeys(placed)):
-                    raise InvalidSpec("hunt: a member is in two groups of a partition")
+                    raise InvalidSpec("hunt: a member can't be in two groups of a partition")
 
 
 def targets(fault: Fault) -> tuple[str, ...]:
-    """Return the members that a fault names."""
+    """Return the names of the members that a fault targets."""
     match fault:
         case PowerLoss(nodes=nodes):
             return nodes
@@ -498,9 +521,9 @@ def targets(fault: Fault) -> tuple[str, ...]:
 
 def _check_range(name: str, value: int, low: int, high: int) -> None:
     if not low <= value <= high:
-        raise InvalidSpec(f"hunt: {name} is {value}, not within {low} to {high}")
+        raise InvalidSpec(f"hunt: {name} is {value}; expected a value between {low} and {high}")
 
 
-def _check_choice(name: str, value: str, known: tuple[str, ...]) -> None:
-    if value not in known:
-        raise InvalidSpec(f"hunt: {name} is {value!r}, not one of {', '.join(known)}")
+def _check_choice(name: str, value: str, choices: tuple[str, ...]) -> None:
+    if value not in choices:
+        raise InvalidSpec(f"hunt: {name} is {value!r}; expected one of {', '.join(choices)}")

@@ -1,24 +1,25 @@
-"""The second phase of a hunt: the core is healed and must recover within a time limit.
+"""Liveness checks for Raft fuzzing: once a majority is healed, it must recover by a deadline.
 
     a leader is elected          and the whole core follows it
     progress                     a write commits, and registers can be read
     members catch up             all members in the core hold the same state
     joint configurations end     by themselves, or at the operator's command
-    leadership transfers end     one way or the other
+    leadership transfers end     by completing or by being aborted
     learners are promoted        those in the core, at the operator's command
     no follower is stuck         in probing, or in receiving a snapshot
-    a stable leader              without faults in the core, the same leader leads on in its term
+    a stable leader              without faults in the core, the leader and its term don't change
 
 One write tests the first two rules. The others are checked every `_CHECK_INTERVAL`, and all must
-hold at the same time. Where messages travel as datagrams, they must hold again after a last write,
-of whose messages half are lost.
+hold at the same time. With the datagram transport, they must hold again after a final write that is
+sent with 50% packet loss.
 
 Invariants:
     I1. The time limit allows for several split elections. It begins when a message, write, step or
-        timer that a fault has delayed can't be under way any more.
+        timer that a fault has delayed can no longer be pending.
 
 Source: raft-and-faults catalogue of liveness properties V1 to V7; TigerBeetle's liveness mode.
-Not here: the choice of the core, and the faults that go on outside it (`nemesis.py`).
+The core is chosen in `run.py`. The faults that continue outside the core are injected by
+`nemesis.py`.
 """
 
 from __future__ import annotations
@@ -27,13 +28,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from simswarm.hunt.raft.clients import Clients
-from simswarm.hunt.raft.found import Checks, InvariantViolated
 from simswarm.hunt.raft.kv_state_machine import Done
-from simswarm.hunt.raft.member_inspector import leader_of
+from simswarm.hunt.raft.member_inspector import find_leader
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.operator import Operator
 from simswarm.hunt.raft.plan import Plan, raft_id
-from simswarm.hunt.raft.reference import Reference
+from simswarm.hunt.raft.reference import ReferenceModel
+from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.raft import ProgressState
@@ -46,7 +47,7 @@ RECOVERY_TIMEOUTS = 20
 """The time limit for recovery, in maximum election timeouts: this number of consecutive split votes
 is practically impossible."""
 STREAM_RECOVERY = 6 * SECOND
-"""Added to this limit: until then, streams on cut links break (`sim/network/streams.py`)."""
+"""Extra recovery time that lets connections on partitioned links time out."""
 SETTLE_TIMEOUTS, STABLE_TIMEOUTS = 2, 2
 """Maximum election timeouts until old faults have no effect, and for which the leader must last."""
 _CHECK_INTERVAL = 50 * MILLISECOND
@@ -65,7 +66,7 @@ RECOVERY_RULES = (*_CONDITIONS, "a stable leader")
 
 @dataclass(eq=False, repr=False)
 class Recovery:
-    """Checks that the core, the majority of members that was healed, recovers."""
+    """Checks that a Raft group recovers after the faults on a majority (`core`) are healed."""
 
     world: World
     plan: Plan
@@ -73,46 +74,57 @@ class Recovery:
     operator: Operator
     core: tuple[str, ...]
     checks: Checks
-    reference: Reference
+    reference: ReferenceModel
     inside: bool = True
-    """True to inspect the members' state; otherwise only answers to clients count."""
+    """True to inspect the members' internal state; False to rely only on client responses."""
 
     @property
-    def bound(self) -> int:
-        """The time limit."""
+    def time_limit(self) -> int:
+        """The time limit for recovery, in nanoseconds."""
         return RECOVERY_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND + STREAM_RECOVERY
 
     def recover(self) -> None:
-        """Wait for all conditions but a stable leader; raise `InvariantViolated` at the limit."""
-        deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.bound
+        """Run the simulation until the group has recovered.
+
+        Leader stability is checked separately.
+
+        Raises:
+            InvariantViolated: The group did not recover before the deadline.
+        """
+        deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.time_limit
         probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
         self.world.run(self.world.now + _CHECK_INTERVAL)
-        self._wait(probe, deadline, 0, "the healing")
+        self._wait_for_recovery(probe, deadline, 0, "the faults were healed")
 
-    def _wait(self, probe: Probe, deadline: int, next_request: int, since: str) -> None:
-        """Run until all conditions hold. From `next_request` on, request the remaining changes of
-        the membership once per election timeout."""
+    def _wait_for_recovery(
+        self, probe: Probe, deadline: int, next_request: int, start_description: str
+    ) -> None:
+        """Run the simulation until all recovery conditions hold, or raise at the deadline.
+
+        Starting at `next_request`, the remaining membership changes are requested once per election
+        timeout.
+        """
         world = self.world
-        while unmet := self._first_unmet(probe):
+        while unmet := self._find_first_unmet_condition(probe):
             if world.now >= deadline:
                 invariant, reason = unmet
                 self.checks.count(invariant)
                 raise InvariantViolated(
-                    invariant, f"{reason} {self.bound // SECOND} s after {since}"
+                    invariant, f"{reason} {self.time_limit // SECOND} s after {start_description}"
                 )
             if probe.output is not None and world.now > next_request:
                 next_request = world.now + self.clients.timeout
-                self._request_changes()
+                self._request_next_membership_change()
             world.run(world.now + _CHECK_INTERVAL)
-        self.checks.count(*self._checked_conditions())
+        self.checks.count(*self._list_checked_conditions())
 
-    def _checked_conditions(self) -> list[str]:
-        """Return the conditions that could have been unmet in this run."""
+    def _list_checked_conditions(self) -> list[str]:
+        """Return the recovery conditions that apply to this run."""
         if not self.inside:
             return ["progress"]
         configs = [config for _, config in self.reference.configs]
         applies = {
-            "leadership transfers end": self.operator.has_asked_for_transfer,
+            "leadership transfers end": self.operator.has_requested_leadership_transfer,
             "joint configurations end": any(config.outgoing for config in configs),
             "learners are promoted": any(
                 f"m{id}" in self.core for config in configs for id in config.learners
@@ -120,13 +132,13 @@ class Recovery:
         }
         return [condition for condition in _CONDITIONS if applies.get(condition, True)]
 
-    def _first_unmet(self, probe: Probe) -> tuple[str, str] | None:
-        """Return the first condition that is not met, and the reason."""
-        leader = self._node(leader_of(self.world))
+    def _find_first_unmet_condition(self, probe: Probe) -> tuple[str, str] | None:
+        """Return the name of the first unmet recovery condition and the reason, or None."""
+        leader = self._get_node(find_leader(self.world))
         if leader is None and self.inside:
-            return ("a leader is elected", "there is none")
+            return ("a leader is elected", "there is still no leader")
         if probe.output is None:
-            return ("progress", "no write commits")
+            return ("progress", "no write has committed")
         if leader is None or not self.inside:
             return None
         raft = leader.raw.raft
@@ -135,26 +147,26 @@ class Recovery:
         if raft.transferee:
             return (
                 "leadership transfers end",
-                f"m{raft.id} still hands over to m{raft.transferee}",
+                f"m{raft.id} is still transferring leadership to m{raft.transferee}",
             )
         if raft.membership.outgoing:
-            return ("joint configurations end", "the configuration is joint")
+            return ("joint configurations end", "the configuration is still joint")
         if not self._have_same_state(inside):
-            return ("members catch up", "members still differ")
+            return ("members catch up", "the members' states still differ")
         learners = [f"m{id}" for id in raft.membership.learners]
         if waiting := [name for name in inside if name in learners]:
-            return ("learners are promoted", f"{waiting[0]} still has no vote")
+            return ("learners are promoted", f"{waiting[0]} is still a learner")
         for name in inside:
-            seen = raft.progress.get(raft_id(name))
-            if name == f"m{raft.id}" or seen is None:
+            progress = raft.progress.get(raft_id(name))
+            if name == f"m{raft.id}" or progress is None:
                 continue
-            if seen.state is not ProgressState.REPLICATE and seen.match < raft.last_index:
-                return ("no follower is stuck", f"{name} is sent nothing")
+            if progress.state is not ProgressState.REPLICATE and progress.match < raft.last_index:
+                return ("no follower is stuck", f"replication to {name} is still stalled")
         return None
 
-    def _request_changes(self) -> None:
-        """Request the changes that remain: promote learners, end a joint configuration."""
-        leader = self._node(leader_of(self.world))
+    def _request_next_membership_change(self) -> None:
+        """Request the next pending change: leave joint consensus, or promote a learner."""
+        leader = self._get_node(find_leader(self.world))
         if leader is None:
             return
         membership = leader.raw.raft.membership
@@ -164,19 +176,20 @@ class Recovery:
         elif learners := [id for id in membership.learners if f"m{id}" in self.core]:
             self.operator.change(add_voter(learners[0]))
 
-    def _node(self, name: str) -> HuntNode | None:
+    def _get_node(self, name: str) -> HuntNode | None:
         node = self.world.host(name).node if name else None
         return node if isinstance(node, HuntNode) else None
 
     def _have_same_state(self, names: Sequence[str]) -> bool:
-        """Return True if these members are up and have applied the same entries, at least one."""
-        nodes = [node for name in names if (node := self._node(name)) and node.registers.index]
+        """Return True if these members are all running and have the same, non-empty state."""
+        nodes = [node for name in names if (node := self._get_node(name)) and node.registers.index]
         states = [(node.registers.index, node.registers.values) for node in nodes]
         return bool(states) and states.count(states[0]) == len(names)
 
-    def write_with_loss(self) -> None:
-        """Write once more while some messages get lost. The members must learn that the entry is
-        committed, although no later entry follows it.
+    def check_write_under_packet_loss(self) -> None:
+        """Perform one more write while some messages are dropped.
+
+        The members must learn that the entry is committed, although no later entry follows it.
 
         Raises:
             InvariantViolated: a condition isn't met in time.
@@ -187,29 +200,32 @@ class Recovery:
         world.run(world.now + self.plan.tick * MILLISECOND)
         world.heal(lossy)
         # a change that was requested long ago may take effect only now
-        self._wait(
-            probe, world.now + self.bound, world.now + self.clients.timeout, "the last write"
+        self._wait_for_recovery(
+            probe, world.now + self.time_limit, world.now + self.clients.timeout, "the last write"
         )
 
     def await_leader(self) -> None:
-        """Wait until earlier faults have no effect, and the core follows one leader.
+        """Wait for the group to settle, and then until all healed members follow the same leader.
 
         Raises:
-            InvariantViolated: there is none.
+            InvariantViolated: No such leader emerged before the deadline.
         """
         world = self.world
         world.run(world.now + SETTLE_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND)
-        until = world.now + self.bound
+        until = world.now + self.time_limit
         self.checks.count("a leader is elected")
         while world.now < until:
-            leader = self._node(leader_of(world))
-            if leader is not None and all(self._follows(name, leader) for name in self.core):
+            leader = self._get_node(find_leader(world))
+            if leader is not None and all(self._is_following(name, leader) for name in self.core):
                 return
             world.run(world.now + _CHECK_INTERVAL)
-        raise InvariantViolated("a leader is elected", "there is none that the whole core follows")
+        raise InvariantViolated(
+            "a leader is elected",
+            "the healed members did not agree on a leader before the deadline",
+        )
 
-    def _follows(self, name: str, leader: HuntNode) -> bool:
-        raft, node = leader.raw.raft, self._node(name)
+    def _is_following(self, name: str, leader: HuntNode) -> bool:
+        raft, node = leader.raw.raft, self._get_node(name)
         if raft_id(name) not in members.member_ids(raft.membership):
             return True
         return node is not None and (node.raw.raft.term, node.raw.raft.leader) == (
@@ -217,39 +233,42 @@ class Recovery:
             raft.id,
         )
 
-    def stay_stable(self) -> None:
-        """Check that an undisturbed leader stays. The caller has dropped the messages that earlier
-        faults delayed (`Nemesis.drop_delayed_messages`).
+    def check_leader_stability(self) -> None:
+        """Check that the leader and term stay unchanged while the healed members are fault-free.
+
+        The caller must first drop delayed messages (`Nemesis.drop_delayed_messages`).
 
         Raises:
-            InvariantViolated: it doesn't.
+            InvariantViolated: The leader or the term changed.
         """
         window = STABLE_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND
         self.checks.count("a stable leader")
-        check_stable(self.world, self._leads, window)
+        check_leader_is_stable(self.world, self._get_leader_and_term, window)
 
-    def _leads(self) -> tuple[str, int]:
-        name = leader_of(self.world)
-        node = self._node(name)
+    def _get_leader_and_term(self) -> tuple[str, int]:
+        name = find_leader(self.world)
+        node = self._get_node(name)
         return (name, 0) if node is None else (name, node.raw.raft.term)
 
 
-def check_stable(world: World, leads: Callable[[], tuple[str, int]], window: int) -> None:
-    """Let time pass, and check that the leader and its term stay the same.
+def check_leader_is_stable(
+    world: World, get_leader_and_term: Callable[[], tuple[str, int]], window: int
+) -> None:
+    """Simulate `window` nanoseconds, and check that the leader and term don't change.
 
     Raises:
-        InvariantViolated: they have changed.
+        InvariantViolated: The leader or the term changed.
     """
-    before = leads()
+    before = get_leader_and_term()
     world.run(world.now + window)
-    after = leads()
+    after = get_leader_and_term()
     if before != after:
-        message = f"{before[0] or 'nobody'} led term {before[1]}, then "
-        message += f"{after[0] or 'nobody'} term {after[1]}, with nothing wrong in the core"
+        message = f"leadership changed from {before[0] or 'no leader'} in term {before[1]} to "
+        message += f"{after[0] or 'no leader'} in term {after[1]}, although no fault was active"
         raise InvariantViolated("a stable leader", message)
 
 
-def read_all(world: World, clients: Clients, core: tuple[str, ...]) -> None:
+def read_all_registers(world: World, clients: Clients, core: tuple[str, ...]) -> None:
     """Read every register that clients have used.
 
     Raises:
@@ -266,13 +285,13 @@ def read_all(world: World, clients: Clients, core: tuple[str, ...]) -> None:
     for probe in probes:
         if probe.output is None:
             raise InvariantViolated(
-                "progress", f"{probe.command.key} can't be read after the healing"
+                "progress", f"{probe.command.key} can't be read after the faults were healed"
             )
 
 
 @dataclass(eq=False, repr=False)
 class Probe:
-    """A command that the core must execute: repeated at one member after another until it has."""
+    """A client command that tests availability by retrying until a healed member accepts it."""
 
     world: World
     clients: Clients
@@ -284,20 +303,20 @@ class Probe:
         self._turn = 0
         self._required = self.clients.acknowledged
         self.clients.open[self.command.client] = (self.command, self.world.now)
-        self._ask(0)
+        self._send_command(0)
 
-    def _ask(self, _: int) -> None:
-        target = leader_of(self.world)
+    def _send_command(self, _: int) -> None:
+        target = find_leader(self.world)
         if target not in self.core:
             self._turn += 1
             target = self.core[self._turn % len(self.core)]
         self.world.call(target, self.command, self.on_reply, self.clients.timeout)
 
-    def on_reply(self, answer: object) -> None:
-        """Record an answer, or ask again."""
-        if isinstance(answer, Done):
-            self.output = answer
-            self.clients.check(self.command, answer, self._required)
-            self.clients.done(self.command, answer)
+    def on_reply(self, response: object) -> None:
+        """Record a successful response, or schedule a retry."""
+        if isinstance(response, Done):
+            self.output = response
+            self.clients.check(self.command, response, self._required)
+            self.clients.record_completed(self.command, response)
         else:
-            self.world.env.call_in(10 * MILLISECOND, self._ask, 0)
+            self.world.env.call_in(10 * MILLISECOND, self._send_command, 0)

@@ -1,6 +1,6 @@
-"""Replays the committed log beside the members: the state and the configuration after each entry.
+"""A reference model that replays the committed log to compute the expected state after each entry.
 
-    first member to apply entry i ──> Reference.apply ──> effect i     every later one must agree
+    first member to apply entry i ──> ReferenceModel.apply ──> effect i   every later one must agree
     a snapshot at i               ──> state i                          every one must agree
 
 Sessions and changes of the configuration are implemented a second time here, as simply as possible,
@@ -8,10 +8,10 @@ so that a mistake in the first implementation shows.
 
 Invariants:
     I1. Entries come in order, each once.
-    I2. Both halves of a joint configuration decide; an empty half restricts nothing.
+    I2. A joint configuration needs a majority of both halves; an empty half is ignored.
 
 Source: THESIS 4.1, 4.3, 6.3; raft-and-faults catalogue of invariants, I5, I14 and I16.
-Not here: when it is asked (`oracles.py`).
+The members are compared with this model in `oracles.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from simswarm.hunt.raft.kv_state_machine import FOR_EVER, OPEN, KVSnapshot
+from simswarm.hunt.raft.kv_state_machine import NO_EXPIRY, OPEN, KVSnapshot
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.register_commands import Command, decode_command, execute
@@ -38,31 +38,33 @@ NOTHING: EntryEffect = ("", None, None)
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class Reference:
-    """The state after all entries that were applied anywhere."""
+class ReferenceModel:
+    """A model of the state machine that records the expected state after each log entry."""
 
-    def __init__(self, founders: Sequence[int], session_life: int, *, snapshots: bool) -> None:
+    def __init__(
+        self, initial_members: Sequence[int], session_life: int, *, snapshots: bool
+    ) -> None:
         self.effects: list[EntryEffect] = [NOTHING]
-        """The effect of entry i."""
-        self.configs: list[tuple[int, Membership]] = [(0, Membership(tuple(founders)))]
+        """The effect of each entry, by log index."""
+        self.configs: list[tuple[int, Membership]] = [(0, Membership(tuple(initial_members)))]
         """The configurations, each with the index from which it applies."""
-        self.twice = ""
+        self.duplicate_effect = ""
         """Describes a command that took effect twice; empty if there is none."""
         self.repeated = self.ended = 0
-        """Commands that came again, and those of sessions that had ended."""
+        """The numbers of duplicate commands, and of commands whose session had expired."""
         self._values: dict[str, str] = {}
         self._sessions: dict[int, tuple[int, int, object]] = {}
-        """(Used, number, output), the one used least recently first."""
+        """Session id → (time of last use, sequence number, output), in LRU order."""
         self._clock = 0
-        self._life = session_life or FOR_EVER
+        self._life = session_life or NO_EXPIRY
         self._performed: dict[tuple[int, int], int] = {}
         """(Client, number) → the entry that took effect."""
-        self._keep_images = snapshots
+        self._keeps_snapshots = snapshots
         self._snapshots: dict[int, bytes] = {}
 
     @property
     def index(self) -> int:
-        """The last entry applied anywhere."""
+        """The index of the last entry that any member has applied."""
         return len(self.effects) - 1
 
     @property
@@ -71,34 +73,34 @@ class Reference:
         return self.configs[-1][1]
 
     def config_at(self, index: int) -> Membership:
-        """Return the configuration after an entry."""
+        """Return the membership configuration in effect after the log entry at `index`."""
         for since, config in reversed(self.configs):
             if since <= index:
                 return config
-        raise AssertionError("the founders belong to it from entry 0 on")
+        raise AssertionError("the initial configuration must apply from index 0")
 
     def snapshot(self, index: int) -> bytes | None:
-        """Return the content of a snapshot at an entry."""
+        """Return the expected snapshot data at a log index, or None if it wasn't recorded."""
         return self._snapshots.get(index)
 
     def apply(self, entry: Entry) -> None:
-        """Apply an entry for the first time."""
+        """Apply a committed entry to the reference model, when the first member applies it."""
         assert entry.index == len(self.effects)
         effect = NOTHING
         if entry.kind is not EntryKind.NORMAL:
-            self._reconfigure(entry)
+            self._apply_config_entry(entry)
         elif entry.data:
-            effect = self._command(entry.index, decode_command(entry.data))
+            effect = self._apply_command(entry.index, decode_command(entry.data))
         self.effects.append(effect)
-        if self._keep_images:
+        if self._keeps_snapshots:
             self._snapshots[entry.index] = self._encode_state(entry.index)
 
-    def _reconfigure(self, entry: Entry) -> None:
-        after = _changed(self.config, decode_change(entry.data))
+    def _apply_config_entry(self, entry: Entry) -> None:
+        after = _apply_change(self.config, decode_change(entry.data))
         if after is not None:
             self.configs.append((entry.index, after))
 
-    def _command(self, index: int, command: Command) -> EntryEffect:
+    def _apply_command(self, index: int, command: Command) -> EntryEffect:
         self._clock = max(self._clock, command.stamp)
         for id, (used, _, _) in list(self._sessions.items()):
             if self._clock - used <= self._life:
@@ -114,7 +116,7 @@ class Reference:
             return (command.key, self._values.get(command.key), None)
         _, number, output = known or (0, 0, None)
         if command.number > number:
-            number, output = command.number, self._perform(index, command)
+            number, output = command.number, self._execute_command(index, command)
         else:
             self.repeated += 1
             if command.number < number:
@@ -123,16 +125,16 @@ class Reference:
         self._sessions[id] = (self._clock, kept[1], kept[2])
         return (command.key, self._values.get(command.key), output)
 
-    def _perform(self, index: int, command: Command) -> object:
-        if command.session or not self._life < FOR_EVER:
-            self._once(index, command)
+    def _execute_command(self, index: int, command: Command) -> object:
+        if command.session or not self._life < NO_EXPIRY:
+            self._check_exactly_once(index, command)
         return execute(self._values, command)
 
-    def _once(self, index: int, command: Command) -> None:
+    def _check_exactly_once(self, index: int, command: Command) -> None:
         first = self._performed.setdefault((command.client, command.number), index)
         if first != index:
             what = f"command {command.number} of client {command.client}"
-            self.twice = f"{what} took effect at entry {first} and at entry {index}"
+            self.duplicate_effect = f"{what} took effect at entry {first} and at entry {index}"
 
     def _encode_state(self, index: int) -> bytes:
         sessions = tuple(
@@ -143,46 +145,48 @@ class Reference:
         return _encode(KVSnapshot(index, values, SessionSnapshot(self._clock, sessions)))
 
 
-def _changed(before: Membership, change: ConfChange) -> Membership | None:
+def _apply_change(membership: Membership, change: ConfChange) -> Membership | None:
     """Return the configuration after a change; None if the change is invalid."""
     ids = [part.id for part in change.changes]
     if not ids:
-        learners = sorted((*before.learners, *before.learners_next))
-        return Membership(before.voters, (), tuple(learners)) if before.outgoing else None
+        learners = sorted((*membership.learners, *membership.learners_next))
+        return Membership(membership.voters, (), tuple(learners)) if membership.outgoing else None
     kinds = {part.id: part.kind for part in change.changes}
-    voters = [id for id in before.voters if id not in ids]
+    voters = [id for id in membership.voters if id not in ids]
     voters += [id for id in ids if kinds[id] is ChangeKind.ADD_VOTER]
-    learners = [id for id in before.learners if id not in ids]
+    learners = [id for id in membership.learners if id not in ids]
     learners += [id for id in ids if kinds[id] is ChangeKind.ADD_LEARNER]
-    if before.outgoing or not voters or 0 in ids or len(kinds) < len(ids):
+    if membership.outgoing or not voters or 0 in ids or len(kinds) < len(ids):
         return None
     voters.sort()
     learners.sort()
-    moved = [id for id in (*voters, *before.voters) if (id in voters) != (id in before.voters)]
+    moved = [
+        id for id in (*voters, *membership.voters) if (id in voters) != (id in membership.voters)
+    ]
     if change.transition is Transition.AUTO and len(moved) <= 1:
         return Membership(tuple(voters), (), tuple(learners))
     return Membership(
         tuple(voters),
-        before.voters,
-        tuple(id for id in learners if id not in before.voters),
-        tuple(id for id in learners if id in before.voters),
+        membership.voters,
+        tuple(id for id in learners if id not in membership.voters),
+        tuple(id for id in learners if id in membership.voters),
         change.transition is not Transition.JOINT_EXPLICIT,
     )
 
 
 class MembershipTracker:
-    """Follows only the configuration, for hunts in which clients alone judge."""
+    """An observer that tracks the committed membership in black-box runs, without checking it."""
 
     def __init__(self, plan: Plan) -> None:
-        founders = range(1, plan.members + 1)
-        self.reference = Reference(founders, plan.session_life, snapshots=False)
+        initial_members = range(1, plan.members + 1)
+        self.reference = ReferenceModel(initial_members, plan.session_life, snapshots=False)
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing."""
+        """Ignore a member's startup."""
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
-        """Follow what is applied."""
+        """Apply the member's newly applied entries to the reference model."""
         node, reference = host.node, self.reference
         if isinstance(node, HuntNode):
             for applied in node.applied:
@@ -191,9 +195,9 @@ class MembershipTracker:
             self.counters["commits"] = reference.index
 
     def on_record(self, record: TraceRecord) -> None:
-        """Count elections."""
+        """Increment the election counter if the trace record reports a new leader."""
         if record.kind == "raft.role" and ("role", "leader") in record.fields:
             self.counters["elections"] += 1
 
     def on_crash(self, host: Host) -> None:
-        """Do nothing."""
+        """Ignore a member's crash."""

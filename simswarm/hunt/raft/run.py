@@ -1,10 +1,10 @@
-"""Runs one hunt: plays a plan and returns its outcome.
+"""Executes one Raft fuzzing run: injects faults, checks recovery, and reports the outcome.
 
     faults     clients work while the plan's faults happen; the oracles check every step
     recovery   a majority (the core) is healed and must recover in time; the rest stays impaired
     end        all registers are read, and the history is checked for linearizability
 
-Verdicts: `held`; `violated`; `not recoverable` (no violation, but too few disks are left for a
+Verdicts: `passed`; `violated`; `not recoverable` (no violation, but too few disks are left for a
 recovery); `unknown` (the check of the history reached its limit).
 
 Invariants:
@@ -12,8 +12,8 @@ Invariants:
     I2. The first violation ends the run.
 
 Source: TigerBeetle's two modes, safety and liveness, in one run.
-Not here: many runs (`search.py`), making plans smaller (`shrinker.py`), the invariants
-(`oracles.py`, `recovery.py`, `clients.py`).
+Searches over many seeds are in `search.py`, shrinking is in `shrinker.py`, and the invariants are
+in `oracles.py`, `recovery.py` and `clients.py`.
 """
 
 from __future__ import annotations
@@ -27,10 +27,9 @@ from typing import Literal
 from simswarm.check.history import Operation
 from simswarm.check.raft.rules import is_quorum
 from simswarm.hunt.raft.clients import Clients
-from simswarm.hunt.raft.found import Checks, InvariantViolated
-from simswarm.hunt.raft.kv_state_machine import decode_answer
+from simswarm.hunt.raft.kv_state_machine import decode_kv_response
 from simswarm.hunt.raft.nemesis import Nemesis
-from simswarm.hunt.raft.node import HuntNode, MemberBooter, members_of
+from simswarm.hunt.raft.node import HuntNode, MemberBooter, build_members
 from simswarm.hunt.raft.oracles import Oracles
 from simswarm.hunt.raft.plan import Plan, raft_id
 from simswarm.hunt.raft.recovery import (
@@ -38,9 +37,10 @@ from simswarm.hunt.raft.recovery import (
     RECOVERY_TIMEOUTS,
     STREAM_RECOVERY,
     Recovery,
-    read_all,
+    read_all_registers,
 )
 from simswarm.hunt.raft.reference import MembershipTracker
+from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.raft.watchdog import watchdog
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
@@ -59,44 +59,51 @@ from simswarm.worlds.sim.world import World
 __all__ = ["RECOVERY_TIMEOUTS", "STREAM_RECOVERY", "Outcome", "network", "play"]
 
 LOSSY = "slow"
-"""The network that loses messages without any fault. Two lost heartbeats in a row can start an
-election, so a stable leader isn't required there."""
-HELD, VIOLATED, NOT_RECOVERABLE, UNKNOWN = "held", "violated", "not recoverable", "unknown"
+"""The name of the network profile that drops messages even without an injected fault.
+
+Two consecutive lost heartbeats can start an election, so leader stability isn't checked with this
+profile.
+"""
+PASSED, VIOLATED, NOT_RECOVERABLE, UNKNOWN = "passed", "violated", "not recoverable", "unknown"
 OracleSet = Literal["all", "client"]
-"""All oracles, or only those that need no access to members: clients' answers, and exceptions."""
+"""The checks to run: `all`, or `client` for black-box checks of responses and exceptions only."""
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """Result of one hunt."""
+    """The result of one fuzzing run: its verdict, any invariant violation, and statistics."""
 
     verdict: str
+    """One of `passed`, `violated`, `not recoverable` and `unknown`."""
     invariant: str = ""
+    """The name of the violated invariant; empty if there was no violation."""
     message: str = ""
+    """A description of the violation; empty if there was none."""
     at: int = 0
-    """Simulated nanoseconds at the end or at the violation."""
+    """The simulated time of the violation or of the end of the run, in nanoseconds."""
     digest: str = ""
-    """Empty if it wasn't requested."""
+    """The execution digest; empty if it wasn't requested."""
     steps: int = 0
+    """The number of simulation steps."""
     counters: dict[str, int] = field(default_factory=dict)
     """Counts of elections, commits, operations, probes, and faults by kind."""
     records: tuple[TraceRecord, ...] = ()
     """The trace, if it was requested."""
-    wrong_answer: Operation | None = None
-    """The operation that shows a violation of the clients' history, which is checked at the end."""
+    wrong_response: Operation | None = None
+    """The client operation that exposes a linearizability violation, if there is one."""
     checked: dict[str, int] = field(default_factory=dict)
     """The number of times that each invariant was checked."""
     members: tuple[str, ...] = ()
-    """The members by the last configuration that was applied."""
+    """The names of the members in the last applied configuration."""
     checkpoints: tuple[Checkpoint, ...] = ()
     recorded_steps: tuple[StepRecord, ...] = ()
     """Descriptions of the steps that were requested."""
     exceptions: dict[str, int] = field(default_factory=dict)
-    """The exceptions that a program in the lab has survived, with their counts."""
+    """The non-fatal exceptions that a lab program raised, with their counts."""
     shared_packages: tuple[str, ...] = ()
-    """The packages of such a program of which all members had the same copy."""
+    """The packages of a lab program of which all members shared one copy."""
     suspect_variables: frozenset[str] = field(default=frozenset(), compare=False)
-    """Shared variables that such a program seems to have changed indirectly, as by `globals()`."""
+    """Shared variables that a lab program may have changed indirectly, such as via `globals()`."""
 
     @property
     def violated(self) -> bool:
@@ -113,22 +120,22 @@ def play(
     level: Level = "normal",
     record_steps: tuple[int, int] | None = None,
 ) -> Outcome:
-    """Play a plan.
+    """Run a plan on simswarm's Raft implementation, and return the outcome.
 
     Args:
         plan: The settings and faults.
-        keep_trace: Return the trace, too.
-        oracles: The checks to use.
-        digest: Compute the digest of the run.
-        level: The level of the trace.
-        record_steps: The first and last step to describe, for finding a difference.
+        keep_trace: True to include the trace in the outcome.
+        oracles: The set of checks to run.
+        digest: True to compute the execution digest.
+        level: The trace's level of detail.
+        record_steps: The first and last step to record in detail, for comparing two runs.
     """
-    hunt = _Hunt(plan, oracles, digest=digest, level=level, record_steps=record_steps)
-    return hunt.outcome(keep_trace=keep_trace)
+    hunt = _BuiltinRaftTrial(plan, oracles, digest=digest, level=level, record_steps=record_steps)
+    return hunt.run_plan(keep_trace=keep_trace)
 
 
 class Trial:
-    """One run of a plan, on any kind of members."""
+    """The base class for one Raft fuzzing run, independent of the implementation under test."""
 
     nemesis: Nemesis
     clients: Clients
@@ -142,52 +149,55 @@ class Trial:
         level: Level = "normal",
         record_steps: tuple[int, int] | None = None,
     ) -> None:
-        """`boot`: boots a member from its disk."""
+        """Create the simulated world. `boot` is the function that starts a member from its disk."""
         self.plan = plan
         self.world = World(
             plan.seed,
             profile=network(plan.network),
             level=level,
             boot=boot,
-            answers=decode_answer,
+            decode_response=decode_kv_response,
             hashes=digest,
             record_steps=record_steps,
         )
         self.world.mark_origin()
 
-    def outcome(self, *, keep_trace: bool = False) -> Outcome:
-        """Play the plan to its end, or to the first violation."""
-        verdict, found = UNKNOWN, InvariantViolated("", "")
+    def run_plan(self, *, keep_trace: bool = False) -> Outcome:
+        """Run the plan until it ends or an invariant is violated, and return the outcome."""
+        verdict, violation = UNKNOWN, InvariantViolated("", "")
         try:
-            verdict = self.play()
+            verdict = self.run_phases()
         except InvariantViolated as broken:
-            verdict, found = VIOLATED, broken
+            verdict, violation = VIOLATED, broken
         world = self.world
         return Outcome(
-            verdict,
-            found.invariant,
-            found.message,
-            world.now,
-            world.digest,
-            world.steps,
-            self.counters(),
-            tuple(world.trace) if keep_trace else (),
-            found.wrong_answer,
+            verdict=verdict,
+            invariant=violation.invariant,
+            message=violation.message,
+            at=world.now,
+            digest=world.digest,
+            steps=world.steps,
+            counters=self.collect_counters(),
+            records=tuple(world.trace) if keep_trace else (),
+            wrong_response=violation.wrong_response,
         )
 
-    def play(self) -> str:
-        """Run the phase with faults and the recovery; return the verdict."""
+    def run_phases(self) -> str:
+        """Run the fault injection phase and then the recovery phase, and return the verdict."""
         raise NotImplementedError
 
-    def counters(self) -> dict[str, int]:
-        """Counts for `Outcome.counters`."""
+    def collect_counters(self) -> dict[str, int]:
+        """Return the run's statistics, such as the numbers of elections and injected faults."""
         raise NotImplementedError
 
-    def core(self) -> tuple[str, ...]:
-        """Return the members to heal: those with intact disks, from `core_first` on, and as many as
-        they need to recover."""
+    def choose_core(self) -> tuple[str, ...]:
+        """Choose the members whose faults are healed for the recovery phase.
+
+        They are chosen among the members with intact disks, starting at `plan.core_first`. More
+        than `plan.core` are chosen if that is necessary for a quorum.
+        """
         plan, nemesis = self.plan, self.nemesis
-        known = nemesis.started_members()
+        known = nemesis.list_started_members()
         start = plan.core_first % len(known)
         gone = {**nemesis.lost, **nemesis.removed}
         intact = [name for name in (*known[start:], *known[:start]) if name not in gone]
@@ -197,11 +207,11 @@ class Trial:
         return tuple(name for name in known if name in intact[:size])
 
     def can_recover(self, core: Sequence[str]) -> bool:
-        """Return True if these members are a majority."""
+        """Return True if the healed members in `core` form a majority of the group."""
         return len(core) >= self.plan.majority
 
     def run_fault_phase(self) -> None:
-        """Run the phase with faults."""
+        """Start the initial members, and simulate until the fault injection phase ends."""
         for name in self.plan.names:
             self.world.boot(name)
         self.world.run(self.plan.fault_phase * MILLISECOND)
@@ -209,7 +219,7 @@ class Trial:
 
 
 def network(name: str) -> Profile:
-    """Return the profile of links and disks with this name."""
+    """Build the named simulation profile (`perfect`, `lan` or `slow`) for the network and disks."""
     if name == "perfect":
         return perfect()
     if name == "lan":
@@ -221,19 +231,19 @@ def network(name: str) -> Profile:
     )
 
 
-class _Hunt(Trial):
-    """One run."""
+class _BuiltinRaftTrial(Trial):
+    """One run of a plan on simswarm's own Raft implementation."""
 
     def __init__(
         self,
         plan: Plan,
-        watch: OracleSet,
+        oracle_set: OracleSet,
         *,
         digest: bool,
         level: Level,
         record_steps: tuple[int, int] | None,
     ) -> None:
-        self.watch = watch
+        self.oracle_set = oracle_set
         self._recovery_checks = Checks(*RECOVERY_RULES)
         self._members = MemberBooter(plan)
         super().__init__(
@@ -242,21 +252,21 @@ class _Hunt(Trial):
         world = self.world
         self.nemesis = Nemesis(world, plan, members=self._members)
         self.oracles: Oracles | MembershipTracker = MembershipTracker(plan)
-        if watch == "all":
+        if oracle_set == "all":
             self.oracles = Oracles(lambda: world.now, plan, self.nemesis.cuts, world)
         world.observers.extend((self.oracles, self.nemesis))
-        machines = members_of(plan)
+        machines = build_members(plan)
         settings = RaftSettings(tick=plan.tick * MILLISECOND)
         for name in plan.machines:
             world.add(NodeConfig(name, name, NodeRole.MANAGER, (), machines, raft=settings))
         self.clients = Clients(world, plan, Entropy(plan.seed, "/clients"))
-        self.clients.checks_indexes = watch == "all"
-        if watch == "all":
+        self.clients.checks_indexes = oracle_set == "all"
+        if oracle_set == "all":
             self.clients.committed = lambda: self.oracles.reference.index
 
-    def outcome(self, *, keep_trace: bool = False) -> Outcome:
-        """Play the plan to its end, or to the first violation."""
-        outcome = super().outcome(keep_trace=keep_trace)
+    def run_plan(self, *, keep_trace: bool = False) -> Outcome:
+        """Run the plan until it ends or an invariant is violated, and return the outcome."""
+        outcome = super().run_plan(keep_trace=keep_trace)
         checked = self.oracles.checked if isinstance(self.oracles, Oracles) else {}
         _, config = self.oracles.reference.configs[-1]
         return replace(
@@ -267,51 +277,51 @@ class _Hunt(Trial):
             recorded_steps=tuple(self.world.recorded_steps),
         )
 
-    def play(self) -> str:
-        """Run the phase with faults and the recovery; return the verdict."""
+    def run_phases(self) -> str:
+        """Run the fault injection phase and then the recovery phase, and return the verdict."""
         try:
             with watchdog():
-                return self._play()
+                return self._run_faults_and_recovery()
         except InvariantViolated:
             raise
         except Exception as error:
-            # a member that asserts, or can't read its own disk, is wrong whatever happened to it
+            # No injected fault justifies a failed assertion or any other exception in a member.
             kind, last = type(error).__name__, traceback.extract_tb(error.__traceback__)[-1]
             message = f"{error} ({Path(last.filename).name}, {last.name})"
             raise InvariantViolated(f"no impossible state ({kind})", message) from error
 
-    def _play(self) -> str:
+    def _run_faults_and_recovery(self) -> str:
         plan, world, clients = self.plan, self.world, self.clients
         self.run_fault_phase()
         self._boot_damaged_members()
-        core = self.core()
+        core = self.choose_core()
         self.nemesis.heal_core(core)
         if not self.can_recover(core):
-            return UNKNOWN if not clients.judge() else NOT_RECOVERABLE
-        inside = self.watch == "all"
+            return UNKNOWN if not clients.check_history() else NOT_RECOVERABLE
+        inside = self.oracle_set == "all"
         operator, reference = self.nemesis.operator, self.oracles.reference
         recovery = Recovery(
             world, plan, clients, operator, core, self._recovery_checks, reference, inside=inside
         )
         recovery.recover()
-        read_all(world, clients, core)
+        read_all_registers(world, clients, core)
         if inside and plan.transport == "datagram":
-            recovery.write_with_loss()
+            recovery.check_write_under_packet_loss()
         if plan.stable and inside and plan.network != LOSSY:
             self.nemesis.drop_delayed_messages()
-            back = self.nemesis.reconnect_outsiders()
+            has_reconnected = self.nemesis.reconnect_unhealed_members()
             recovery.await_leader()
-            if back and not self.nemesis.isolate_from_leader():
+            if has_reconnected and not self.nemesis.isolate_from_leader():
                 recovery.await_leader()
-            recovery.stay_stable()
-        return HELD if clients.judge() else UNKNOWN
+            recovery.check_leader_stability()
+        return PASSED if clients.check_history() else UNKNOWN
 
-    def counters(self) -> dict[str, int]:
-        """Counts for `Outcome.counters`."""
+    def collect_counters(self) -> dict[str, int]:
+        """Return the run's statistics, such as the numbers of elections and injected faults."""
         nemesis = self.nemesis
-        seen = {**self.oracles.counters, **nemesis.fired}
-        seen["operations"] = len(self.clients.history)
-        reference, elections = self.oracles.reference, seen["elections"]
+        counts = {**self.oracles.counters, **nemesis.fired}
+        counts["operations"] = len(self.clients.history)
+        reference, elections = self.oracles.reference, counts["elections"]
         terms = [
             host.node.raw.raft.term
             for host in self.world.hosts.values()
@@ -324,26 +334,28 @@ class _Hunt(Trial):
             "command repeated": reference.repeated,
             "session ended": reference.ended,
         }
-        return seen | {name: count for name, count in probes.items() if count}
+        return counts | {name: count for name, count in probes.items() if count}
 
     def _boot_damaged_members(self) -> None:
-        """Start members with damaged disks, so that they refuse before the core is chosen."""
+        """Restart members with corrupted disks, so that they are marked as lost."""
         for name in self._members.damaged:
             if not self.world.host(name).up and name not in self.nemesis.lost:
                 self.world.restart(name)
 
     def can_recover(self, core: Sequence[str]) -> bool:
-        """Return True if these members are a majority of every configuration that may be in
-        force."""
-        configs = list(self._configs())
-        # a member that knows of its removal helps nobody any more
-        still = {id for config in configs[1:] for id in members.member_ids(config)}
-        ids = [id for name in core if (id := raft_id(name)) in still]
+        """Return True if `core` is a quorum of every configuration that a member may be using."""
+        configs = list(self._list_possible_configs())
+        # A member that has applied its own removal stops, so it can't be part of a quorum.
+        current_ids = {id for config in configs[1:] for id in members.member_ids(config)}
+        ids = [id for name in core if (id := raft_id(name)) in current_ids]
         return all(is_quorum(config, ids) for config in configs)
 
-    def _configs(self) -> Iterator[Membership]:
-        """Return the configurations that members may use: the committed one, the one before it on
-        members that lag behind, and later proposals of leaders."""
+    def _list_possible_configs(self) -> Iterator[Membership]:
+        """Return the configurations that members may be using.
+
+        These are the committed configuration, its predecessor (on lagging members), and any later
+        configurations that leaders have proposed.
+        """
         configs = self.oracles.reference.configs
         yield configs[-2:][0][1]
         committed, config = configs[-1]

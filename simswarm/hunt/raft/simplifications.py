@@ -1,10 +1,11 @@
-"""Shrinks a plan (the settings and faults of a Raft run) while it violates the same invariant.
+"""Minimizes a failing Raft test case (settings and faults) while preserving its violation.
 
     faults     remove halves, then quarters, … then single faults, until all are needed
     settings   try the simplest value of each: fewer members, a perfect network, one client, …
     details    simplify each fault: no data loss, default values, round times
 
-Not here: the search itself (`shrinker.py`), whole swarms (`swarm/simplifications.py`).
+The shrinking loop is in `shrinker.py`. The passes for complete swarms are in
+`swarm/simplifications.py`.
 """
 
 from __future__ import annotations
@@ -32,12 +33,12 @@ from simswarm.swarm.base.values import replace
 SIMPLEST = Plan()
 SEEDS = (1, 2, 3)
 """Seeds that the shrinker prefers, because they are easier to read."""
-ROUND = (1000, 500, 100, 50)
+ROUNDING_UNITS = (1000, 500, 100, 50)
 """Times are rounded down to multiples of these, in milliseconds."""
 PlanShrinker: TypeAlias = Shrinker[Plan, Outcome]
 
 
-def plan_shrinker(
+def build_plan_shrinker(
     plan: Plan,
     outcome: Outcome,
     *,
@@ -53,32 +54,34 @@ def plan_shrinker(
     assert outcome.violated, "only a failing run can be shrunk"
 
     def fails(smaller: Plan) -> tuple[Plan, Outcome] | None:
-        found = play(smaller)
-        same_violation = found.violated and found.invariant == outcome.invariant
-        return (smaller, found) if same_violation else None
+        result = play(smaller)
+        same_violation = result.violated and result.invariant == outcome.invariant
+        return (smaller, result) if same_violation else None
 
     return Shrinker(
         plan,
         outcome,
         FAULTS,
-        (_end_early, Shrinker.leave_out, _simplify_settings, _simplify_faults),
+        (_shorten_fault_phase, Shrinker.remove_items, _simplify_settings, _simplify_faults),
         fails,
-        allowed=lambda smaller: (sizes is None or smaller.members in sizes) and _is_valid(smaller),
+        allowed=lambda smaller: (
+            (sizes is None or smaller.members in sizes) and _is_valid_plan(smaller)
+        ),
         final=_simplify_seed,
         budget=budget,
         on_best=on_best,
     )
 
 
-def _with_faults(plan: Plan, faults: Sequence[Fault]) -> Plan:
+def _copy_plan_with_faults(plan: Plan, faults: Sequence[Fault]) -> Plan:
     return replace(plan, faults=tuple(faults))
 
 
-FAULTS: Items[Plan] = Items(attrgetter("faults"), _with_faults)
+FAULTS: Items[Plan] = Items(attrgetter("faults"), _copy_plan_with_faults)
 
 
-def _end_early(shrinker: PlanShrinker) -> None:
-    """Leave out what comes after the violation."""
+def _shorten_fault_phase(shrinker: PlanShrinker) -> None:
+    """Try to end the fault phase at the violation, removing all later faults."""
     best, end = shrinker.best, shrinker.result.at // 1_000_000 + 1
     if end < best.fault_phase:
         early = tuple(fault for fault in best.faults if fault.at <= end)
@@ -87,7 +90,7 @@ def _end_early(shrinker: PlanShrinker) -> None:
 
 def _simplify_settings(shrinker: PlanShrinker) -> None:
     for members in range(1, shrinker.best.members):
-        if shrinker.attempt(_with_members(shrinker.best, members)):
+        if shrinker.attempt(_reduce_member_count(shrinker.best, members)):
             break
     for field in msgspec.structs.fields(Plan):
         if field.name not in ("faults", "members", "seed", "fault_phase"):
@@ -102,11 +105,11 @@ def _simplify_settings(shrinker: PlanShrinker) -> None:
 
 def _simplify_faults(shrinker: PlanShrinker) -> None:
     for position in range(len(shrinker.best.faults)):
-        for simpler in _simpler(shrinker.best.faults[position]):
+        for simpler in _generate_simpler_faults(shrinker.best.faults[position]):
             faults = list(shrinker.best.faults)
             faults[position] = simpler
             if faults == sorted(faults, key=attrgetter("at")):
-                shrinker.attempt(_with_faults(shrinker.best, faults))
+                shrinker.attempt(_copy_plan_with_faults(shrinker.best, faults))
 
 
 def _simplify_seed(shrinker: PlanShrinker) -> None:
@@ -115,15 +118,18 @@ def _simplify_seed(shrinker: PlanShrinker) -> None:
         any(shrinker.attempt(replace(shrinker.best, seed=seed)) for seed in SEEDS)
 
 
-def _with_members(plan: Plan, members: int) -> Plan:
-    """Reduce a plan to fewer members, if its faults name none of the others."""
+def _reduce_member_count(plan: Plan, members: int) -> Plan:
+    """Return a copy of the plan with fewer members.
+
+    If a fault targets a member that would be removed, return the plan unchanged.
+    """
     smaller = replace(plan, members=members, core=0, core_first=0)  # all are healed in the end
     gone = [name for name in plan.names if name not in smaller.names]
     kept = [fault for fault in plan.faults if not any(name in gone for name in targets(fault))]
     return replace(smaller, faults=tuple(kept)) if len(kept) == len(plan.faults) else plan
 
 
-def _simpler(fault: Fault) -> Iterator[Fault]:
+def _generate_simpler_faults(fault: Fault) -> Iterator[Fault]:
     """Yield simpler forms of a fault, each with one simplification of the original."""
     match fault:
         case Crash(lose="unsynced") | CrashOnEvent(lose="unsynced"):
@@ -138,13 +144,13 @@ def _simpler(fault: Fault) -> Iterator[Fault]:
             yield replace(fault, **{field.name: field.default})
     for name in ("at", "span", "down"):
         value = getattr(fault, name, 0)
-        for unit in ROUND:
+        for unit in ROUNDING_UNITS:
             if value % unit and value > unit:
                 yield replace(fault, **{name: value // unit * unit})
                 break
 
 
-def _is_valid(plan: Plan) -> bool:
+def _is_valid_plan(plan: Plan) -> bool:
     try:
         plan.validate()
     except InvalidSpec:

@@ -1,11 +1,12 @@
-"""Lists events that must happen sometimes: a hunt in which one never happened hasn't tested it.
+"""Lists the coverage goals of Raft hunts: events that must occur in at least some runs.
 
-Counted in every run (`Outcome.counters`); over a batch of runs of the default profile none of
-these may stay zero. A search's summary names those that did.
+Every run counts these events in `Outcome.counters`. Over a batch of runs with the default profile,
+no counter may remain zero. The summary of a search names those that did.
+
+The events are counted in `oracles.py`, `nemesis.py` and `run.py`. The coverage goals for complete
+swarms are in `swarm/states.py`.
 
 Source: "sometimes assertions" (Antithesis); raft-and-faults catalogue, run discipline.
-Not here: who counts them (`oracles.py`, `nemesis.py`, `run.py`), the same for a whole swarm
-(`swarm/states.py`).
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ PROBES: tuple[str, ...] = (
     "session ended",
     "old message heard again",
 )
-"""Events at the members."""
+"""The Raft events that a large batch of runs must cover."""
 FAULT_KINDS: tuple[str, ...] = (
     "crash",
     "wipe",
@@ -65,4 +66,4 @@ FAULT_KINDS: tuple[str, ...] = (
     "rotate",
     "burst",
 )
-"""Kinds of fault."""
+"""The kinds of fault that a large batch of runs must inject."""

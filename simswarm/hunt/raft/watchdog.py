@@ -1,7 +1,7 @@
-"""Ends a run that is in an endless loop.
+"""Aborts a fuzzing run that is stuck in an infinite loop.
 
     watchdog    limits the processor time, for loops within one step
-    WorkLimit   limits the number of steps, and of pending messages and timers
+    StepAndEventLimit   limits the number of steps, and of pending messages and timers
 
 A run takes some milliseconds of processor time. `LIMIT` is so much longer that the result doesn't
 depend on the machine. The watchdog works only in the main thread, because it uses a signal.
@@ -14,12 +14,12 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
-from simswarm.hunt.raft.found import Checks, InvariantViolated
 from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.worlds.sim.world import World
 
 LIMIT = 30.0
-"""Seconds of processor time."""
+"""The CPU time limit of one run, in seconds."""
 REPEAT_AFTER = 1.0
 """Seconds of processor time until the error is raised again."""
 CHECK_EVERY = 128
@@ -28,7 +28,7 @@ MAX_PENDING = 20_000
 """Maximum number of pending events in the simulation: messages, timers, writes."""
 
 
-class WorkLimit:
+class StepAndEventLimit:
     """Limits the number of steps and of pending events in one run."""
 
     def __init__(self, plan: Plan, world: World, checks: Checks) -> None:
@@ -40,7 +40,7 @@ class WorkLimit:
         no entries may reject most of them each time it accepts one."""
 
     def check(self, steps: int, committed: int) -> None:
-        """Check the limits.
+        """Raise `InvariantViolated` if the run has too many steps or too many pending events.
 
         Args:
             steps: the number of steps of all members so far.
@@ -51,25 +51,35 @@ class WorkLimit:
         """
         self._checks.count("no endless loop")
         if steps > self._limit + self._extra_steps * committed**2:
-            raise InvariantViolated("no endless loop", f"{steps} steps, and no end in sight")
-        if (under_way := self._world.env.waiting) > MAX_PENDING:
-            message = f"{under_way} things are under way after {steps} steps"
+            raise InvariantViolated(
+                "no endless loop", f"the run exceeded its step limit ({steps} steps)"
+            )
+        if (pending := self._world.env.waiting) > MAX_PENDING:
+            message = (
+                f"{pending} events are pending after {steps} steps; the limit is {MAX_PENDING}"
+            )
             raise InvariantViolated("no endless loop", message)
 
 
 def watchdog(limit: float = LIMIT) -> AbstractContextManager[None]:
-    """Limit the processor time of a block, in seconds.
+    """Return a context manager that limits the CPU time of its block to `limit` seconds.
 
     Raises:
-        InvariantViolated: the block has used more.
+        InvariantViolated: The block exceeded the limit.
     """
     # repeat the signal: Python ignores an exception that is raised in a `__del__`
-    return every_cpu_interval(_raise_timeout, limit, REPEAT_AFTER)
+    return interrupt_periodically(_raise_timeout, limit, REPEAT_AFTER)
 
 
 @contextmanager
-def every_cpu_interval(call: Callable[[], None], first: float, interval: float) -> Iterator[None]:
-    """Interrupt a block with `call` after `first` seconds of processor time, and then regularly."""
+def interrupt_periodically(
+    call: Callable[[], None], first: float, interval: float
+) -> Iterator[None]:
+    """Invoke a callback from a CPU timer signal while the `with` block runs.
+
+    The first call comes after `first` seconds of CPU time, and later calls every `interval`
+    seconds.
+    """
     in_main_thread = threading.current_thread() is threading.main_thread()
     if not in_main_thread or not hasattr(signal, "setitimer"):
         yield
@@ -84,4 +94,4 @@ def every_cpu_interval(call: Callable[[], None], first: float, interval: float) 
 
 
 def _raise_timeout() -> None:
-    raise InvariantViolated("no endless loop", "one step took as long as thousands of hunts")
+    raise InvariantViolated("no endless loop", "the run exceeded its CPU time limit")

@@ -1,12 +1,12 @@
-"""Runs a scenario, and compares its failures with those of other runs.
+"""Runs a scenario, collects its failures, and determines whether two runs fail in the same way.
 
-    invariants broken, expectations not held, simswarm itself failing ──> Failure(kind, name)
+    violated invariants, failed expectations, exceptions in simswarm ──> Failure(kind, name)
 
-Two runs fail alike if they have a failure of the same kind and name. Of several, the most serious
-counts: an exception that ended the run, an invariant, an exception in a check, then the expectation
-that failed first.
+Two runs fail in the same way if they share a failure of the same kind and name. Failures are ranked
+by severity: an exception that ended the run, a violated invariant, an exception in a check, and
+finally the expectation that failed first.
 
-Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expectations/`).
+Scenarios are run by `runner/runner.py`, and expectations are evaluated in `runner/expectations/`.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome
-from simswarm.hunt.swarm.states import reached
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, VIOLATED, Outcome
+from simswarm.hunt.swarm.states import find_reached_states
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.runner.outcome.checks import OUTCOME
 from simswarm.runner.results.run import Run
@@ -31,7 +31,7 @@ FailureKind = Literal["bug", "invariant", "expectation"]
 QUIRK = "quirk: "
 """The prefix of the counters for quirks of Docker."""
 UNMET = "unmet: "
-"""The prefix of the counters for premises that a run didn't meet."""
+"""The prefix of the counters for scenario preconditions that a run didn't meet."""
 _FLOW_ERRORS = ("errors", "last_error", "failed_requests")
 """The variables of a flow with which an expectation can require that its requests fail."""
 
@@ -45,18 +45,18 @@ class Failure(NamedTuple):
     at: int | None = None
     """Nanoseconds since the swarm was up; None if unknown."""
 
-    def is_like(self, other: Failure) -> bool:
-        """True if it is the same failure; its time and message may differ."""
+    def is_same_failure(self, other: Failure) -> bool:
+        """Return True if both failures have the same kind and name."""
         return (self.kind, self.name) == (other.kind, other.name)
 
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """The result of one run."""
+    """The verdict and failures of one run of a full-swarm scenario."""
 
     verdict: str
     failures: tuple[Failure, ...]
-    """The most serious first."""
+    """The run's failures, most severe first."""
     digest: str = ""
     at: int = 0
     """The time at which the run ended, in nanoseconds."""
@@ -71,22 +71,24 @@ class RunOutcome:
 
     @property
     def scenario_end(self) -> int:
-        """The time at which the run ended, or began to settle; in nanoseconds."""
+        """The start of the final settling phase, or else the end of the run, in nanoseconds."""
         began = self.run and self.run.result.get("outcome", {}).get("settling_began")
         return round(began * 1e9) if began else self.at
 
-    def like(self, failure: Failure) -> Failure:
-        """Return this run's version of a failure, or the failure itself if this run lacks it."""
-        return next((own for own in self.failures if own.is_like(failure)), failure)
+    def find_matching_failure(self, failure: Failure) -> Failure:
+        """Return this run's failure with the same kind and name, or else `failure` itself."""
+        return next((own for own in self.failures if own.is_same_failure(failure)), failure)
 
-    def fails_like(self, failure: Failure) -> bool:
-        """True if this run has the same failure."""
-        return any(own.is_like(failure) for own in self.failures)
+    def has_matching_failure(self, failure: Failure) -> bool:
+        """Return True if this run has a failure with the same kind and name."""
+        return any(own.is_same_failure(failure) for own in self.failures)
 
     def to_hunt_outcome(self) -> Outcome:
-        """Convert to the type that hunts of managers alone use, too. Its counters are 1 for each
-        state that the run has reached, each quirk that it has met, and each unmet premise."""
-        outcome = Outcome(HELD, at=self.at, digest=self.digest, steps=self.events)
+        """Convert this result to the `Outcome` type that searches aggregate.
+
+        The counters are 1 for each state reached, each quirk encountered and each unmet premise.
+        """
+        outcome = Outcome(PASSED, at=self.at, digest=self.digest, steps=self.events)
         if (failure := self.failure) is not None:
             outcome = replace(
                 outcome, verdict=VIOLATED, invariant=failure.name, message=failure.message
@@ -94,12 +96,16 @@ class RunOutcome:
         if self.run is None:
             return outcome
         ending = self.run.result.get("outcome", {})
-        counters = dict.fromkeys(reached(self.run.trace), 1)
+        counters = dict.fromkeys(find_reached_states(self.run.trace), 1)
         counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
         if failure is None:
             unmet = {UNMET + reason: 1 for reason in _find_unmet_premises(self.run)}
             counters |= unmet
-            undecided = {one.kind for one in self.run.expectations if one.verdict == "undecided"}
+            undecided = {
+                expectation.kind
+                for expectation in self.run.expectations
+                if expectation.verdict == "undecided"
+            }
             has_stopped = any(invariant.stopped for invariant in self.run.invariants)
             if unmet or has_stopped or undecided - {OUTCOME}:
                 outcome = replace(outcome, verdict=UNKNOWN)
@@ -109,7 +115,7 @@ class RunOutcome:
 
 
 def _find_unmet_premises(run: Run) -> Iterator[str]:
-    """Yield the reasons why a run without a failure hasn't tested what its scenario describes."""
+    """Yield the unmet preconditions that make a passing run inconclusive."""
     # A hunt's random faults can break any command.
     yield from (str(premise) for premise in run.unmet_premises if premise.cause != "command")
     # The check "requests succeed" skips servers that don't listen, so it can't notice this.
@@ -122,7 +128,7 @@ def _find_unmet_premises(run: Run) -> Iterator[str]:
 
 
 def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:
-    """Run a scenario. `digest=False` saves the time for the digest.
+    """Run a scenario and return its outcome; `digest=False` skips computing the execution digest.
 
     Raises:
         ScenarioError: the scenario can't be run.
@@ -136,18 +142,18 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
         except (ScenarioError, Unsupported, FormationFailed):
             raise
         except Exception as error:
-            return RunOutcome("fail", (_bug(error),))
-    return outcome_of(run)
+            return RunOutcome("fail", (_exception_to_failure(error),))
+    return summarize_run(run)
 
 
-def outcome_of(run: Run) -> RunOutcome:
-    """Return the result of a run."""
+def summarize_run(run: Run) -> RunOutcome:
+    """Summarize a finished run as a `RunOutcome`."""
     result = run.result
     at = round(result["simulated_seconds"] * 1e9)
-    return RunOutcome(run.verdict, _failures(run), run.digest, at, result["events"], run)
+    return RunOutcome(run.verdict, _collect_failures(run), run.digest, at, result["events"], run)
 
 
-def _failures(run: Run) -> tuple[Failure, ...]:
+def _collect_failures(run: Run) -> tuple[Failure, ...]:
     broken = [
         Failure(
             "invariant", invariant.name, invariant.violations[0].message, invariant.violations[0].at
@@ -165,14 +171,14 @@ def _failures(run: Run) -> tuple[Failure, ...]:
         for invariant in run.invariants
         if invariant.has_raised
     ]
-    return (*sorted(broken, key=_moment), *raised, *sorted(missed, key=_moment))
+    return (*sorted(broken, key=_time_sort_key), *raised, *sorted(missed, key=_time_sort_key))
 
 
-def _moment(failure: Failure) -> tuple[bool, int]:
+def _time_sort_key(failure: Failure) -> tuple[bool, int]:
     return failure.at is None, failure.at or 0
 
 
-def _bug(error: Exception) -> Failure:
+def _exception_to_failure(error: Exception) -> Failure:
     last = traceback.extract_tb(error.__traceback__)[-1]
     place = f"{Path(last.filename).name}, {last.name}"
     return Failure("bug", f"simswarm does not break ({type(error).__name__})", f"{error} ({place})")

@@ -1,116 +1,131 @@
-"""Generates faults that strike at chosen moments, and kinds of fault that `nemesis` lacks.
+"""Generates faults triggered by conditions such as a leader change, and extra fault variants.
 
 A fault at a random time rarely hits the few milliseconds of a snapshot, or a new leader's first
-steps. These faults wait for a condition (`when`) instead. They may cost the quorum for a while.
+steps. These faults wait for a condition (`when`) instead. They may cause a temporary loss of
+quorum.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import EventData
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
 
-Moment = Callable[[Dice, Scenario], tuple[str, str]]
-"""Draws a condition, and the node that a fault hits when it becomes true."""
+Moment = Callable[[RandomStream, Scenario], tuple[str, str]]
+"""A function that draws a fault's trigger condition and its target node."""
 
 
-def _node(dice: Dice, scenario: Scenario) -> str:
-    return dice.choice((*scenario.cluster.manager_names, *scenario.cluster.worker_names))
+def _draw_node(rng: RandomStream, scenario: Scenario) -> str:
+    return rng.choice((*scenario.cluster.manager_names, *scenario.cluster.worker_names))
 
 
-def _leader_or_node(dice: Dice, scenario: Scenario) -> str:
-    return "leader" if dice.one_in(2) else _node(dice, scenario)
+def _draw_leader_or_node(rng: RandomStream, scenario: Scenario) -> str:
+    return "leader" if rng.one_in(2) else _draw_node(rng, scenario)
 
 
-def _update_runs(dice: Dice, scenario: Scenario) -> tuple[str, str]:
-    state = dice.choice(("updating", "update_state == 'rollback_started'", "versions > 1"))
+def _trigger_on_update(rng: RandomStream, scenario: Scenario) -> tuple[str, str]:
+    state = rng.choice(("updating", "update_state == 'rollback_started'", "versions > 1"))
     conditions = [f"services.{service.name}.{state}" for service in scenario.services]
-    return " || ".join(conditions), _leader_or_node(dice, scenario)
+    return " || ".join(conditions), _draw_leader_or_node(rng, scenario)
 
 
-def _snapshot_is_made(dice: Dice, scenario: Scenario) -> tuple[str, str]:
-    """The managers make their snapshots within milliseconds of each other."""
-    condition = f"raft.snapshots > {dice.magnitude(1, 8) - 1}"
-    return condition, dice.choice(scenario.cluster.manager_names)
+def _trigger_on_snapshot(rng: RandomStream, scenario: Scenario) -> tuple[str, str]:
+    """Return a condition that triggers on a Raft snapshot, and a random manager as the target.
+
+    Any manager will do, because all managers take snapshots at nearly the same time.
+    """
+    condition = f"raft.snapshots > {rng.log_uniform(1, 8) - 1}"
+    return condition, rng.choice(scenario.cluster.manager_names)
 
 
-def _leader_changes(dice: Dice, scenario: Scenario) -> tuple[str, str]:
-    condition = dice.choice(("raft.leader_changes > 0", "raft.leader == ''"))
+def _trigger_on_leader_change(rng: RandomStream, scenario: Scenario) -> tuple[str, str]:
+    condition = rng.choice(("raft.leader_changes > 0", "raft.leader == ''"))
     is_leaderless = condition.endswith("''")
-    return condition, (_node if is_leaderless else _leader_or_node)(dice, scenario)
+    if is_leaderless:
+        return condition, _draw_node(rng, scenario)
+    return condition, _draw_leader_or_node(rng, scenario)
 
 
-def _node_is_marked_down(dice: Dice, scenario: Scenario) -> tuple[str, str]:
+def _trigger_on_node_down(rng: RandomStream, scenario: Scenario) -> tuple[str, str]:
     conditions = [f"nodes.{name}.status == 'down'" for name in scenario.cluster.worker_names]
     return " || ".join(conditions), "leader"
 
 
 MOMENTS: tuple[Moment, ...] = (
-    *(_update_runs, _update_runs, _snapshot_is_made, _leader_changes, _node_is_marked_down),
+    *(
+        _trigger_on_update,
+        _trigger_on_update,
+        _trigger_on_snapshot,
+        _trigger_on_leader_change,
+        _trigger_on_node_down,
+    ),
 )
 
 
-def _strike(dice: Dice, kind: str, target: str) -> EventData:
+def _build_fault(rng: RandomStream, kind: str, target: str) -> EventData:
     match kind:
         case "crash":
-            return {"crash": {"target": target, "lose": dice.choice(("nothing", "unsynced"))}}
+            return {"crash": {"target": target, "lose": rng.choice(("nothing", "unsynced"))}}
         case "partition":
             return {"partition": [[target]]}
         case _:
             return {kind: target}
 
 
-def _engine_stops(dice: Dice, scenario: Scenario) -> EventData:
-    """Stop dockerd in good order, or kill it while its containers run on."""
-    how: EventData = dice.choice(({"graceful": True}, {"containers": "stop"}))
-    return {"crash": {"target": _node(dice, scenario), **how}, "for": f"{dice.number(1, 5)}s"}
+def _stop_engine(rng: RandomStream, scenario: Scenario) -> EventData:
+    """Generate an event that stops or kills dockerd on a random node for a few seconds.
+
+    If dockerd is killed, its containers keep running until it restarts.
+    """
+    how: EventData = rng.choice(({"graceful": True}, {"containers": "stop"}))
+    return {"crash": {"target": _draw_node(rng, scenario), **how}, "for": f"{rng.number(1, 5)}s"}
 
 
-def _worker_stays_away(dice: Dice, scenario: Scenario) -> EventData:
-    """Switch a worker off until gossip has given it up, or until its tasks are orphaned."""
-    seconds = dice.choice((12, 12, 45) if scenario.cluster.long_timers else (12,))
-    return {"crash": dice.choice(scenario.cluster.worker_names), "for": f"{seconds}s"}
+def _draw_long_worker_outage(rng: RandomStream, scenario: Scenario) -> EventData:
+    """Generate a worker outage long enough to mark the node dead in gossip or orphan its tasks."""
+    seconds = rng.choice((12, 12, 45) if scenario.cluster.long_timers else (12,))
+    return {"crash": rng.choice(scenario.cluster.worker_names), "for": f"{seconds}s"}
 
 
-def _gossip_is_lossy(dice: Dice, scenario: Scenario) -> EventData:
-    link = {"loss": f"{dice.number(10, 50)}%", "duplicate": "10%", "reorder": "30%"}
-    return {"link": link | {"only": "gossip"}, "for": f"{dice.number(3, 10)}s"}
+def _degrade_gossip(rng: RandomStream, scenario: Scenario) -> EventData:
+    link = {"loss": f"{rng.number(10, 50)}%", "duplicate": "10%", "reorder": "30%"}
+    return {"link": link | {"only": "gossip"}, "for": f"{rng.number(3, 10)}s"}
 
 
-def _gossip_is_cut(dice: Dice, scenario: Scenario) -> EventData:
-    cut = {"groups": [[_node(dice, scenario)]], "only": "gossip"}
-    return {"partition": cut, "for": f"{dice.number(3, 12)}s"}
+def _partition_gossip(rng: RandomStream, scenario: Scenario) -> EventData:
+    cut = {"groups": [[_draw_node(rng, scenario)]], "only": "gossip"}
+    return {"partition": cut, "for": f"{rng.number(3, 12)}s"}
 
 
-FURTHER_FORMS = (
-    *(("crash", _engine_stops), ("crash", _worker_stays_away)),
-    *(("link", _gossip_is_lossy), ("partition", _gossip_is_cut)),
+EXTRA_FAULTS = (
+    *(("crash", _stop_engine), ("crash", _draw_long_worker_outage)),
+    *(("link", _degrade_gossip), ("partition", _partition_gossip)),
 )
-"""Each with its kind of fault."""
+"""Generators of additional fault variants, each paired with its kind of fault."""
 
 
-def aimed_faults(
-    dice: Dice, scenario: Scenario, kinds: Collection[str], window: tuple[Instant, Instant]
+def draw_targeted_faults(
+    rng: RandomStream, scenario: Scenario, kinds: Collection[str], window: tuple[Instant, Instant]
 ) -> list[Event]:
-    """Draw up to two faults at chosen moments, and sometimes one of `FURTHER_FORMS`.
+    """Draw up to two faults with a trigger condition, and sometimes one of `EXTRA_FAULTS`.
 
     Args:
-        dice: The source of all choices.
-        scenario: Its nodes and services.
+        rng: The random number generator.
+        scenario: The scenario whose nodes and services the faults refer to.
         kinds: The allowed kinds of fault.
         window: The period in which a fault without a condition begins.
     """
     drawn: list[EventData] = []
-    strikes = [kind for kind in ("crash", "pause", "partition") if kind in kinds]
-    for moment in dice.sample(MOMENTS, dice.number(0, 2)) if strikes else ():
-        condition, target = moment(dice, scenario)
-        strike = _strike(dice, dice.choice(strikes), target)
-        drawn.append({"when": condition, **strike, "for": f"{dice.number(5, 40) * 100}ms"})
-    forms = [form for kind, form in FURTHER_FORMS if kind in kinds]
-    if forms and dice.one_in(2):
-        at = dice.number(window[0] // SECOND, window[1] // SECOND) * SECOND
-        drawn.append({"at": format_duration(at), **dice.choice(forms)(dice, scenario)})
+    allowed_kinds = [kind for kind in ("crash", "pause", "partition") if kind in kinds]
+    for moment in rng.sample(MOMENTS, rng.number(0, 2)) if allowed_kinds else ():
+        condition, target = moment(rng, scenario)
+        fault = _build_fault(rng, rng.choice(allowed_kinds), target)
+        drawn.append({"when": condition, **fault, "for": f"{rng.number(5, 40) * 100}ms"})
+    forms = [form for kind, form in EXTRA_FAULTS if kind in kinds]
+    if forms and rng.one_in(2):
+        at = rng.number(window[0] // SECOND, window[1] // SECOND) * SECOND
+        drawn.append({"at": format_duration(at), **rng.choice(forms)(rng, scenario)})
     return [Event.model_validate(event) for event in drawn]

@@ -1,6 +1,6 @@
 """Generates a swarm's machines and settings: intervals, limits, lifetimes and Docker's version.
 
-Timers of hours are made short, so that certificates are renewed and keys rotate within a hunt.
+Long-running timers are sped up, so that certificates are renewed and keys rotate within a hunt.
 
 Source: FoundationDB's and TigerBeetle's simulators, which draw every setting for each seed.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simswarm.hunt.swarm.services import Data
-from simswarm.runner.faults.dice import Dice
+from simswarm.runner.faults.random_stream import RandomStream
 
 ENGINES = (("28", 4), ("20.10", 2), ("23", 1), ("29", 1))
 """Versions of Docker with their relative frequency. Cluster volumes came with 23."""
@@ -21,46 +21,56 @@ RAFT_CLOCKS: tuple[Data, ...] = (
 )
 """Election timeouts of about a second, a tenth of Docker's: short faults cause elections."""
 HEARTBEATS = ("700ms", "1s", "2s", "5s")
-"""A node is down after three of these, so most faults are long enough only with the first two."""
+"""Dispatcher heartbeat periods. A node is marked down after three missed heartbeats, so most faults
+last long enough only with the first two values.
+"""
 LONG_TIMERS: tuple[Data, ...] = (
     {"speedup": 2000, "cert_expiry": "16h"},
     {"speedup": 1000, "cert_expiry": "12h"},
     {"speedup": 2500},
 )
-"""Keys rotate every 17 to 43 s, tasks are orphaned after twice that time, and with the first two
-certificates are renewed after 13 to 34 s."""
+"""Shortened values for timers that normally take hours or days.
+
+Keys rotate every 17 to 43 s, and tasks are orphaned after twice that time. With the first two
+values, certificates are renewed after 13 to 34 s.
+"""
 
 
-def draw_cluster(dice: Dice, managers: int, nodes: Sequence[str], *, has_volumes: bool) -> Data:
-    """Draw a scenario's `cluster`. Every other worker has a fast disk, the first has two GPUs."""
+def draw_cluster(
+    rng: RandomStream, managers: int, nodes: Sequence[str], *, has_volumes: bool
+) -> Data:
+    """Generate the `cluster` section of a random scenario.
+
+    Every second worker has the label `disk=ssd`, and the first worker has two GPUs.
+    """
     machines: dict[str, Data] = {name: {"cpus": 3, "memory": "4G"} for name in nodes}
     for name in nodes[managers::2]:
         machines[name]["labels"] = {"disk": "ssd"}
     machines["w1"]["generic"] = {"gpu": 2}
-    engines = [one for one in ENGINES if not (has_volumes and one[0] == "20.10")]
+    engines = [engine for engine in ENGINES if not (has_volumes and engine[0] == "20.10")]
     cluster: Data = {
-        "engine": dice.weighted(engines),
+        "engine": rng.weighted(engines),
         "managers": managers,
         "workers": len(nodes) - managers,
         "zones": ["a", "b"],
-        "node": {"boot": "0s"},  # sequences count on short faults
+        "node": {"boot": "0s"},  # the event sequences assume that outages are short
         "nodes": machines,
-        "raft": dice.choice(RAFT_CLOCKS) | _snapshots(dice),
-        "dispatcher_heartbeat": dice.choice(HEARTBEATS),
-        "task_history": dice.number(0, 3),
+        "raft": rng.choice(RAFT_CLOCKS) | _draw_snapshot_settings(rng),
+        "dispatcher_heartbeat": rng.choice(HEARTBEATS),
+        "task_history": rng.number(0, 3),
     }
     if has_volumes:
         cluster["volume_plugins"] = {"csi": {}}
-    if dice.one_in(2):
-        cluster["long_timers"] = dice.choice(LONG_TIMERS)
+    if rng.one_in(2):
+        cluster["long_timers"] = rng.choice(LONG_TIMERS)
     return cluster
 
 
-def _snapshots(dice: Dice) -> Data:
-    """Draw how often managers make snapshots; a hunt writes some hundred entries."""
-    if dice.one_in(3):
+def _draw_snapshot_settings(rng: RandomStream) -> Data:
+    """Draw the snapshot settings, sized for runs that write a few hundred entries."""
+    if rng.one_in(3):
         return {}
     return {
-        "snapshot_interval": dice.magnitude(16, 128),
-        "log_entries_for_slow_followers": dice.choice((0, 2, 10)),
+        "snapshot_interval": rng.log_uniform(16, 128),
+        "log_entries_for_slow_followers": rng.choice((0, 2, 10)),
     }

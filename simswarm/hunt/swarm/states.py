@@ -1,10 +1,10 @@
-"""Lists the states that a search of a whole swarm must reach, and finds them in a run's trace.
+"""Defines the coverage goals of full-swarm fuzzing, and detects them in a run's trace.
 
-A search that never reached a state hasn't tested the code for it. Its summary says so, and a test
-fails if a change of the generators loses a state.
+A search that never reached a state hasn't tested the corresponding code. The summary of a search
+lists such states, and a test fails if a change to the generators makes a state unreachable.
 
 Source: Antithesis's "sometimes" assertions.
-Not here: the same for managers alone (`raft/states.py`).
+The coverage goals of managers-only hunts are in `raft/states.py`.
 """
 
 from __future__ import annotations
@@ -15,52 +15,52 @@ from typing import NamedTuple
 from simswarm.swarm.base.trace import TraceRecord
 
 
-class Sign(NamedTuple):
-    """The trace record that shows a state."""
+class RecordPattern(NamedTuple):
+    """A pattern that matches the trace records showing that a coverage goal was reached."""
 
     kind: str
     fields: Mapping[str, object] = {}
-    """The values that it must have."""
+    """The field values that a matching record must have."""
 
 
-OF_FAULTS = {
-    "leader changed": Sign("raft.role", {"role": "leader"}),
-    "node went down": Sign("node.state", {"to": "down"}),
-    "node came back": Sign("node.state", {"from": "down", "to": "ready"}),
-    "session closed": Sign("agent.session", {"to": "closed"}),
-    "member suspected": Sign("gossip.member", {"to": "suspect"}),
-    "suspicion refuted": Sign("gossip.member", {"from": "suspect", "to": "alive"}),
-    "member declared dead": Sign("gossip.member", {"to": "dead"}),
-    "dead member returned": Sign("gossip.member", {"from": "dead", "to": "alive"}),
+FAULT_PATTERNS = {
+    "leader changed": RecordPattern("raft.role", {"role": "leader"}),
+    "node went down": RecordPattern("node.state", {"to": "down"}),
+    "node came back": RecordPattern("node.state", {"from": "down", "to": "ready"}),
+    "session closed": RecordPattern("agent.session", {"to": "closed"}),
+    "member suspected": RecordPattern("gossip.member", {"to": "suspect"}),
+    "suspicion refuted": RecordPattern("gossip.member", {"from": "suspect", "to": "alive"}),
+    "member declared dead": RecordPattern("gossip.member", {"to": "dead"}),
+    "dead member returned": RecordPattern("gossip.member", {"from": "dead", "to": "alive"}),
 }
 """States that random faults can cause in any scenario."""
-OF_GENERATED_SCENARIOS = {
-    "snapshot made": Sign("raft.snapshot", {"action": "made"}),
-    "snapshot restored": Sign("raft.snapshot", {"action": "installed"}),
-    "manager promoted": Sign("node.manager", {"action": "start"}),
-    "manager demoted": Sign("node.manager", {"action": "stop"}),
-    "node joined": Sign("node.state", {"from": None}),
-    "node left": Sign("node.left"),
-    "node removed": Sign("node.removed"),
-    "node drained": Sign("node.availability", {"to": "drain"}),
-    "node shut down": Sign("node.stopping"),
-    "certificate renewed": Sign("node.renewed"),
-    "root rotation began": Sign("ca.rotation"),
-    "gossip keys rotated": Sign("gossip.keys"),
-    "update completed": Sign("service.update", {"to": "completed"}),
-    "update paused": Sign("service.update", {"to": "paused"}),
-    "rollback completed": Sign("service.update", {"to": "rollback_completed"}),
-    "task failed": Sign("task.state", {"to": "failed"}),
-    "task rejected": Sign("task.state", {"to": "rejected"}),
-    "task completed": Sign("task.state", {"to": "complete"}),
-    "task orphaned": Sign("task.state", {"to": "orphaned"}),
-    "task found no node": Sign("task.message", {"state": "pending"}),
-    "container unhealthy": Sign("engine.health", {"healthy": False}),
-    "container killed": Sign("engine.container", {"action": "die", "exit_code": 137}),
-    "secret withdrawn": Sign("secret.removed"),
-    "volume unpublished": Sign("volume.plugin", {"action": "unpublish"}),
-    "network left": Sign("overlay.network", {"action": "leave"}),
-    "request failed": Sign("request.failed"),
+GENERATED_SCENARIO_PATTERNS = {
+    "snapshot made": RecordPattern("raft.snapshot", {"action": "made"}),
+    "snapshot restored": RecordPattern("raft.snapshot", {"action": "installed"}),
+    "manager promoted": RecordPattern("node.manager", {"action": "start"}),
+    "manager demoted": RecordPattern("node.manager", {"action": "stop"}),
+    "node joined": RecordPattern("node.state", {"from": None}),
+    "node left": RecordPattern("node.left"),
+    "node removed": RecordPattern("node.removed"),
+    "node drained": RecordPattern("node.availability", {"to": "drain"}),
+    "node shut down": RecordPattern("node.stopping"),
+    "certificate renewed": RecordPattern("node.renewed"),
+    "root rotation began": RecordPattern("ca.rotation"),
+    "gossip keys rotated": RecordPattern("gossip.keys"),
+    "update completed": RecordPattern("service.update", {"to": "completed"}),
+    "update paused": RecordPattern("service.update", {"to": "paused"}),
+    "rollback completed": RecordPattern("service.update", {"to": "rollback_completed"}),
+    "task failed": RecordPattern("task.state", {"to": "failed"}),
+    "task rejected": RecordPattern("task.state", {"to": "rejected"}),
+    "task completed": RecordPattern("task.state", {"to": "complete"}),
+    "task orphaned": RecordPattern("task.state", {"to": "orphaned"}),
+    "task found no node": RecordPattern("task.message", {"state": "pending"}),
+    "container unhealthy": RecordPattern("engine.health", {"healthy": False}),
+    "container killed": RecordPattern("engine.container", {"action": "die", "exit_code": 137}),
+    "secret withdrawn": RecordPattern("secret.removed"),
+    "volume unpublished": RecordPattern("volume.plugin", {"action": "unpublish"}),
+    "network left": RecordPattern("overlay.network", {"action": "leave"}),
+    "request failed": RecordPattern("request.failed"),
 }
 """States that need certain settings, services or commands."""
 DURING_UPDATE, DURING_ELECTION, DURING_SNAPSHOT = MOMENTS = (
@@ -68,27 +68,27 @@ DURING_UPDATE, DURING_ELECTION, DURING_SNAPSHOT = MOMENTS = (
     "fault during a change of leader",
     "fault during a snapshot",
 )
-FAULT_STATES = tuple(OF_FAULTS)
-ALL_STATES = (*FAULT_STATES, *OF_GENERATED_SCENARIOS, *MOMENTS)
+FAULT_STATES = tuple(FAULT_PATTERNS)
+ALL_STATES = (*FAULT_STATES, *GENERATED_SCENARIO_PATTERNS, *MOMENTS)
 _SUDDEN_FAULTS = ("process.crash", "process.pause", "network.partition")
 
 
-def reached(trace: Iterable[TraceRecord]) -> list[str]:
-    """Return the states that a run has reached after its swarm was up."""
+def find_reached_states(trace: Iterable[TraceRecord]) -> list[str]:
+    """Return the coverage goals that a run reached, ignoring the swarm's initial formation."""
     records = [record for record in trace if record.t > 0]
-    signs: dict[str, list[tuple[str, Sign]]] = {}
-    for state, sign in (OF_FAULTS | OF_GENERATED_SCENARIOS).items():
-        signs.setdefault(sign.kind, []).append((state, sign))
-    found = set(_moments_of_faults(records))
+    patterns: dict[str, list[tuple[str, RecordPattern]]] = {}
+    for state, pattern in (FAULT_PATTERNS | GENERATED_SCENARIO_PATTERNS).items():
+        patterns.setdefault(pattern.kind, []).append((state, pattern))
+    reached_states = set(_find_fault_timing_goals(records))
     for record in records:
-        for state, sign in signs.get(record.kind, ()):
-            if all(record.get(name) == value for name, value in sign.fields.items()):
-                found.add(state)
-    return [state for state in ALL_STATES if state in found]
+        for state, pattern in patterns.get(record.kind, ()):
+            if all(record.get(name) == value for name, value in pattern.fields.items()):
+                reached_states.add(state)
+    return [state for state in ALL_STATES if state in reached_states]
 
 
-def _moments_of_faults(records: Iterable[TraceRecord]) -> Iterator[str]:
-    """Yield the moments at which crashes, pauses and partitions began."""
+def _find_fault_timing_goals(records: Iterable[TraceRecord]) -> Iterator[str]:
+    """Yield a coverage goal for each sudden fault during an update, election or snapshot."""
     updating: dict[str, bool] = {}
     last: dict[str, int] = {}
     for record in records:

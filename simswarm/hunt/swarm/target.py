@@ -1,8 +1,8 @@
-"""Hunts bugs in a whole swarm: adds random faults to a scenario's own events.
+"""Fuzzes a complete swarm by adding random faults to the events of a scenario.
 
 Invariant: a seed determines a run's latencies and faults; a counterexample's file has both.
 
-Not here: what all targets have in common (`hunt/target.py`).
+The interface that all targets share is defined in `hunt/target.py`.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from typing import Any, ClassVar
 from simswarm.files.problems import did_you_mean
 from simswarm.hunt.raft.run import Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
-from simswarm.hunt.swarm.moments import aimed_faults
+from simswarm.hunt.swarm.moments import draw_targeted_faults
 from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
-from simswarm.hunt.swarm.simplifications import is_drawn, scenario_shrinker
+from simswarm.hunt.swarm.simplifications import build_scenario_shrinker, is_generated_event
 from simswarm.hunt.swarm.states import ALL_STATES, FAULT_STATES
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.expand import draw_faults, with_events
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
 from simswarm.scenario.loading.load import load_data, load_locked
-from simswarm.scenario.loading.write import in_words, written
+from simswarm.scenario.loading.write import format_event_line, format_scenario
 from simswarm.scenario.model import Event, Nemesis, Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
@@ -42,34 +42,34 @@ PROFILES: dict[str, tuple[str, ...]] = {
     "disk": ("disk", "crash"),
     "clock": ("clock", "pause", "partition"),
     "churn": ("crash", "pause", "partition"),
-    "calm": (),
+    "no-faults": (),
 }
-"""Name → the kinds of fault that a hunt draws from."""
-COUNTS = (4, 8, 16)
+"""The kinds of fault that each profile draws from."""
+MEAN_FAULT_COUNTS = (4, 8, 16)
 """Average numbers of faults; each hunt draws one of them."""
 QUIET_TIMEOUTS = 3
 """Number of longest election timeouts between the end of the last fault and the scenario's end."""
-LEAST_TIMEOUTS = 6
-"""The length of the window, in longest election time-outs, unless events make it longer."""
+MIN_WINDOW_TIMEOUTS = 6
+"""The default length of the fault window, in maximum election timeouts."""
 
 
-def longest_timeout(scenario: Scenario) -> Duration:
+def get_max_election_timeout(scenario: Scenario) -> Duration:
     """Return the longest election timeout of a scenario's managers."""
     return 2 * scenario.cluster.raft.election_tick * scenario.cluster.raft.tick
 
 
-def window_of(scenario: Scenario) -> tuple[Instant, Instant]:
-    """Return the period for faults: from 0 to some time after the last event."""
-    timeout = longest_timeout(scenario)
+def compute_fault_window(scenario: Scenario) -> tuple[Instant, Instant]:
+    """Return the (start, end) times between which random faults are injected into a scenario."""
+    timeout = get_max_election_timeout(scenario)
     last = max([event.at for event in scenario.events if event.at is not None], default=0)
-    end = max(last + 2 * timeout, LEAST_TIMEOUTS * timeout)
+    end = max(last + 2 * timeout, MIN_WINDOW_TIMEOUTS * timeout)
     if scenario.until is not None:
-        quiet = scenario.cluster.longest_boot + QUIET_TIMEOUTS * timeout
+        quiet = scenario.cluster.max_boot_time + QUIET_TIMEOUTS * timeout
         end = min(end, max(scenario.until - quiet, scenario.until // 2))
     return 0, end
 
 
-def faults(
+def generate_fault_events(
     scenario: Scenario,
     seed: int,
     profile: str,
@@ -77,23 +77,25 @@ def faults(
     window: tuple[Instant, Instant] | None = None,
     keep_quorum: bool = True,
 ) -> list[Event]:
-    """Draw the faults of a seed, in order of time.
+    """Generate random fault events for a scenario from a seed, in chronological order.
 
     Raises:
         InvalidSpec: there is no such profile.
     """
     if profile not in PROFILES:
-        hint = did_you_mean(profile, PROFILES) or f"there are {', '.join(PROFILES)}"
+        hint = did_you_mean(profile, PROFILES) or f"expected one of {', '.join(PROFILES)}"
         raise InvalidSpec(f"no profile '{profile}': {hint}")
     if not PROFILES[profile]:
         return []
     entropy = Entropy(seed, f"/hunt/file/{profile}")
-    timeout = longest_timeout(scenario)
-    start, end = window or window_of(scenario)
+    timeout = get_max_election_timeout(scenario)
+    start, end = window or compute_fault_window(scenario)
     nemesis = Nemesis.model_validate(
         {
             "between": TimeRange(start, end),
-            "every": Uniform(0, 2 * (end - start) // entropy.fork("count").choice(COUNTS)),
+            "every": Uniform(
+                0, 2 * (end - start) // entropy.fork("count").choice(MEAN_FAULT_COUNTS)
+            ),
             "for": Quantiles(timeout // 3, 3 * timeout),
             "pick": PROFILES[profile],
             "keep_quorum": keep_quorum,
@@ -105,16 +107,16 @@ def faults(
 HAND_WRITTEN_PERIOD = 16
 """If services are generated, seeds 1, 16, 32, … still use the file's own services and events. The
 hand-written scenario comes first because it finds more bugs than any single generated scenario."""
-MOST_FAULTS = 4
+MAX_FAULTS = 4
 """The maximum number of faults at random times in a scenario with generated services."""
 
 
 @dataclass(frozen=True)
-class Swarm:
-    """A scenario of a whole swarm, to which random faults are added."""
+class SwarmTarget:
+    """A fuzzing target that adds random faults to a scenario of a complete swarm."""
 
     text: str
-    """The scenario, locked: it needs no other file."""
+    """The locked (self-contained) text of the scenario."""
     profile: str = "swarm"
     keep_quorum: bool = True
     window: tuple[int, int] | None = None
@@ -122,16 +124,16 @@ class Swarm:
     shrink_seconds: float = math.inf
     """The longest time for shrinking one failure."""
     chunk: ClassVar[int] = 3
-    """Takes about a second."""
+    """The number of seeds per job; a job takes about a second."""
 
     @property
     def label(self) -> str:
         """The scenario's name."""
-        return _scenario(self.text).name
+        return _load_scenario(self.text).name
 
     @property
     def about(self) -> dict[str, Any]:
-        """All fields, the text as its digest."""
+        """The settings that identify a search, with the scenario as its SHA-256 digest."""
         return {
             "scenario": sha256(self.text.encode()).hexdigest(),
             "profile": self.profile,
@@ -141,46 +143,48 @@ class Swarm:
 
     @property
     def states(self) -> tuple[str, ...]:
-        """All states if the scenarios are generated, else those that faults can cause."""
-        return ALL_STATES if _scenario(self.text).x_services else FAULT_STATES
+        """The coverage goals; for a hand-written scenario, only the goals that faults can reach."""
+        return ALL_STATES if _load_scenario(self.text).x_services else FAULT_STATES
 
-    def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
-        """Run the scenario with each seed's faults."""
+    def run_seeds(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
+        """Run the scenario once per seed with random faults, and yield (seed, outcome) pairs."""
         for seed in seeds:
             yield seed, run_scenario(self.scenario(seed), digest=False).to_hunt_outcome()
 
     def scenario(self, seed: int) -> Scenario:
-        """Return the scenario of a seed, with its random commands and faults."""
-        scenario = _scenario(self.text)
+        """Build the scenario for a seed, including its random commands and faults."""
+        scenario = _load_scenario(self.text)
         if scenario.x_services and seed != 1 and seed % HAND_WRITTEN_PERIOD:
-            return self._with_drawn_services(seed, scenario.x_mutant)
+            return self._generate_scenario(seed, scenario.x_mutant)
         changes = {"seed": seed, "sweep": None, "x_outcome": "checked"}
         named = expand(scenario.model_copy(update=changes), seed)
-        return with_events(named, self._faults(named, self.window), "fault")
+        return with_events(named, self._draw_faults(named, self.window), "fault")
 
-    def _faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
+    def _draw_faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
         keep = self.keep_quorum
-        return faults(scenario, scenario.seed, self.profile, window=window, keep_quorum=keep)
+        return generate_fault_events(
+            scenario, scenario.seed, self.profile, window=window, keep_quorum=keep
+        )
 
-    def _with_drawn_services(self, seed: int, mutant: str | None) -> Scenario:
-        """Generated services, with few faults, because a swarm that works tests more code."""
+    def _generate_scenario(self, seed: int, mutant: str | None) -> Scenario:
+        """Generate a random scenario with few faults, since a healthy swarm exercises more code."""
         data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
         scenario = load_data(data)
-        dice = Dice(Entropy(seed, "/hunt/services/faults"))
-        few = dice.sample(self._faults(scenario, WINDOW), dice.number(0, MOST_FAULTS))
-        aimed = aimed_faults(dice.fork("aimed"), scenario, PROFILES[self.profile], WINDOW)
+        rng = RandomStream(Entropy(seed, "/hunt/services/faults"))
+        few = rng.sample(self._draw_faults(scenario, WINDOW), rng.number(0, MAX_FAULTS))
+        aimed = draw_targeted_faults(rng.fork("aimed"), scenario, PROFILES[self.profile], WINDOW)
         return with_events(scenario, (*few, *aimed), "fault")
 
-    def counterexample(self, seed: int) -> Counterexample:
-        """Return the failing scenario of a seed, without shrinking it."""
-        scenario, outcome = self._failed(seed)
-        return caught(seed, scenario, outcome, len(scenario.events))
+    def reproduce_failure(self, seed: int) -> Counterexample:
+        """Rerun a failing seed, and return its scenario as a counterexample, without shrinking."""
+        scenario, outcome = self._rerun_failing_seed(seed)
+        return build_counterexample(seed, scenario, outcome, len(scenario.events))
 
     def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
-        """Leave out and simplify until nothing more can go, or the time is over."""
-        return smallest(*self._failed(seed), on_text, self.shrink_seconds)
+        """Shrink a seed's failing scenario until it is minimal or `shrink_seconds` have passed."""
+        return shrink_scenario(*self._rerun_failing_seed(seed), on_text, self.shrink_seconds)
 
-    def _failed(self, seed: int) -> tuple[Scenario, RunOutcome]:
+    def _rerun_failing_seed(self, seed: int) -> tuple[Scenario, RunOutcome]:
         scenario = self.scenario(seed)
         outcome = run_scenario(scenario)
         if outcome.failure is None:
@@ -189,65 +193,73 @@ class Swarm:
 
 
 @lru_cache(maxsize=4)
-def _scenario(text: str) -> Scenario:
-    """Read a locked scenario. Cached, because that takes longer than a run's first second."""
+def _load_scenario(text: str) -> Scenario:
+    """Parse a self-contained scenario; the result is cached because parsing is slow."""
     return load_locked(text)
 
 
-def smallest(
+def shrink_scenario(
     scenario: Scenario,
     outcome: RunOutcome,
     on_text: OnText | None = None,
     seconds: float = math.inf,
 ) -> Counterexample:
-    """Return the smallest scenario that fails in the same way as this one; after `seconds`, the
-    smallest so far."""
+    """Shrink a failing scenario; after `seconds`, return the smallest one found so far."""
 
     def on_best(best: Scenario, result: RunOutcome, runs: int) -> None:
         if on_text is not None:
-            on_text(written(_mark_failed_events(best, result)), runs)
+            on_text(format_scenario(_mark_failed_events(best, result)), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
-    shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
+    shrinker = build_scenario_shrinker(scenario, outcome, on_best=on_best)
     shrinker.deadline = time.monotonic() + seconds
     small = shrinker.shrink()
-    is_unfinished = shrinker.is_late
-    necessary = () if is_unfinished else shrinker.necessary()
-    failure = shrinker.result.like(outcome.failure)
-    made = caught(small.seed, small, shrinker.result, len(scenario.events), failure)
+    is_unfinished = shrinker.is_past_deadline
+    necessary = () if is_unfinished else shrinker.check_which_items_are_required()
+    failure = shrinker.result.find_matching_failure(outcome.failure)
+    counterexample = build_counterexample(
+        small.seed, small, shrinker.result, len(scenario.events), failure
+    )
     return dataclasses.replace(
-        made, necessary=necessary, runs=shrinker.runs, is_unfinished=is_unfinished
+        counterexample, necessary=necessary, runs=shrinker.runs, is_unfinished=is_unfinished
     )
 
 
 def _mark_failed_events(scenario: Scenario, outcome: RunOutcome) -> Scenario:
-    """Set `may_fail` on the events that failed in a run, and remove it from other random faults."""
+    """Return a copy of the scenario with `may_fail` set on the events that failed in the run.
+
+    The flag is cleared on all other randomly generated faults.
+    """
     if outcome.run is None:
         return scenario
     events = list(scenario.events)
     for number, event in enumerate(events):
         if number in outcome.run.failed_events:
             events[number] = event.model_copy(update={"may_fail": True})
-        elif is_drawn(event):
+        elif is_generated_event(event):
             events[number] = event.model_copy(update={"may_fail": None})
     return scenario.model_copy(update={"events": tuple(events)})
 
 
-def caught(
-    seed: int, scenario: Scenario, outcome: RunOutcome, drawn: int, failure: Failure | None = None
+def build_counterexample(
+    seed: int,
+    scenario: Scenario,
+    outcome: RunOutcome,
+    original_count: int,
+    failure: Failure | None = None,
 ) -> Counterexample:
-    """Convert a failed run of a whole swarm to a counterexample file."""
+    """Build a `Counterexample`, including a scenario file that reproduces it, from a failed run."""
     failure = failure or outcome.failure
-    assert failure is not None, "only what fails is caught"
+    assert failure is not None, "building a counterexample requires a failed run"
     scenario = _mark_failed_events(scenario, outcome)
-    events = tuple(in_words(event) for event in scenario.events)
+    events = tuple(format_event_line(event) for event in scenario.events)
     return Counterexample(
         seed,
-        written(scenario),
+        format_scenario(scenario),
         failure.name,
         failure.message,
         outcome.at if failure.at is None else failure.at,
         outcome.digest,
-        drawn,
+        original_count,
         events,
     )

@@ -3,5 +3,5 @@
     grader.py, stages.py ──JSON lines──> launcher.py ──> host.py ──> the student's class
     (seeds, verdicts, results)           (isolates)  └─> or the student's program
 
-`sandbox.py` copies the hand-in and `software.py` decides what else it may see.
+`sandbox.py` copies the submission, and `software.py` selects the other files that it can read.
 """

@@ -1,8 +1,8 @@
-"""Runs the stages of an assignment on one hand-in, and returns results in Gradescope's format.
+"""Runs the stages of an assignment on one submission, and returns results in Gradescope's format.
 
 Invariants:
-    I1. The results depend on the hand-in, the stages and the salt, not on the machine's speed.
-    I2. They name neither the salt nor a seed, from which the stage's other seeds would follow.
+    I1. The results depend on the submission, the stages and the salt, not on the machine's speed.
+    I2. The results reveal neither the salt nor any seed, which would reveal the other seeds.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from simswarm.files.userfiles import ByProduct, remove_file
+from simswarm.files.userfiles import OptionalOutput, remove_file
 from simswarm.lab.grading.host import IMPORT_RULE, MISSING_CLASS
 from simswarm.lab.grading.stages import Stage
 from simswarm.lab.report import Report
@@ -20,23 +20,23 @@ from simswarm.lab.search import hunt
 from simswarm.lab.vocabulary import MakeNode
 
 SHRINK_BUDGET = 20
-"""Runs for shrinking a failing plan. Students can shrink it further with `lab.shrink`."""
+"""The maximum number of runs for shrinking a plan. Students can continue with `lab.shrink`."""
 SHRINK_STEPS = 8_000
-"""Steps of those runs together. A run without progress has ten times the steps of a usual one."""
+"""The total step budget for shrinking. A stalled run takes ten times as many steps as usual."""
 MAX_OUTPUT = 50_000
-"""Characters of one stage's report."""
+"""The maximum length of a stage's report, in characters."""
 
 
 @dataclass(frozen=True)
 class Grade:
-    """The result of one stage."""
+    """The grading result for one stage (a separately scored part) of a student's assignment."""
 
     stage: Stage
     report: Report
 
     @property
     def failure(self) -> str:
-        """The reason why the stage gives no points; empty if it is passed."""
+        """The reason why the stage failed, or an empty string if it passed."""
         report, stage = self.report, self.stage
         if report.findings and IMPORT_RULE in report.findings[0].outcome.message:
             return f"an import failed: {IMPORT_RULE}"
@@ -47,20 +47,20 @@ class Grade:
         if not report.held:
             return f"undecided: {report.why_undecided}"
         if report.counters["unreplicated writes"]:
-            return "a member acknowledged a write before it had heard from any other member"
+            return "a member acknowledged a write before receiving a message from any other member"
         # only a view shows that the leader is stable
         needs_view = stage.needs_view or stage.stable_leader
         if needs_view and report.counters["runs that served without a view"]:
-            return "this stage needs a view that shows leaders and committed entries"
+            return "this stage requires a view() method that reports leadership and commits"
         return ""
 
     def as_json(self, page: Path) -> dict[str, Any]:
-        """Return an element of Gradescope's `tests`, and save the counterexample to `page`."""
+        """Return the result as a Gradescope test entry, and save any counterexample to `page`."""
         output, extra = str(self.report)[:MAX_OUTPUT], {}
         remove_file(page)
         if self.report.findings:
             extra = {"invariant": self.report.invariant}
-            with ByProduct("the counterexample's page"):
+            with OptionalOutput("the counterexample's page"):
                 extra["page"] = self.report.save_page(page).name
         elif self.failure:
             output = f"{self.failure}\n{output}"
@@ -75,10 +75,13 @@ class Grade:
 
 
 def grade_stage(node: MakeNode, stage: Stage, salt: str, progress: Callable[[str], None]) -> Grade:
-    """Run one stage; `progress` is called with a line before each run."""
+    """Grade a student's node on one stage of an assignment.
+
+    The `progress` callback receives a status message before each test run.
+    """
 
     def seeds() -> Iterator[int]:
-        for number, seed in enumerate(stage.salted_seeds(salt), 1):
+        for number, seed in enumerate(stage.derive_seeds(salt), 1):
             progress(f"{stage.name}: run {number} of {stage.seeds}")
             yield seed
 

@@ -1,4 +1,6 @@
-"""Makes a program of a node's class: `python -m simswarm.lab.grading.host FILE CLASS`.
+"""Runs a student's node class as a subprocess that speaks the lab's JSON lines protocol.
+
+Usage: `python -m simswarm.lab.grading.host FILE CLASS`.
 
 It shares its process with the student's code, so the grader trusts nothing that it writes.
 """
@@ -18,37 +20,41 @@ from typing import Any
 import msgspec
 
 from simswarm.lab.jsonlines import (
-    Item,
-    Prompt,
+    NodeRequest,
+    ReplyItem,
     ViewUpdate,
     decode_prompt,
-    input_of,
-    item_of,
+    effect_to_item,
+    parse_input,
 )
 from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import Node, Setup, View
 
 IMPORT_RULE = (
     "a submission can import only its own files, the standard library, msgspec and the node "
-    "interface of simswarm.lab; ready-made Rafts and the simulator aren't available in grading"
+    "interface of simswarm.lab; existing Raft implementations and the simulator "
+    "aren't available in grading"
 )
 MISSING_CLASS = "the submission doesn't define the class to be graded"
 
 
 class Member:
-    """One boot of the student's node."""
+    """A wrapper around an instance of the student's node class, which is replaced on restart."""
 
-    def __init__(self, make: Any, boot: Prompt) -> None:
-        random.seed(boot.seed)  # a node that ignores `setup.random` still gets one grade
+    def __init__(self, make: Any, boot: NodeRequest) -> None:
+        random.seed(boot.seed)  # a node that ignores `setup.random` is still deterministic
         generator, timeout = random.Random(boot.seed), boot.max_election_timeout
         setup = Setup(boot.boot, boot.members, boot.files, generator, timeout, boot.seed)
         self._node: Node = make(setup)
         self._make_view = getattr(self._node, "view", None)
         self._view: View | None = None
 
-    def step(self, prompt: Prompt) -> list[Item]:
-        """Return the effects of one input, and the view if it has changed."""
-        items = [item_of(effect) for effect in self._node.step(input_of(prompt), prompt.now) or ()]
+    def step(self, prompt: NodeRequest) -> list[ReplyItem]:
+        """Pass an input to the node; return its effects, and its Raft state if that has changed."""
+        items = [
+            effect_to_item(effect)
+            for effect in self._node.step(parse_input(prompt), prompt.now) or ()
+        ]
         view = self._make_view() if self._make_view else None
         if view is not None and view != self._view:
             old, log = self._view.log if self._view else [], list(view.log)
@@ -57,16 +63,16 @@ class Member:
             update = ViewUpdate(
                 view.term, bool(view.leads), log[keep:], view.committed, view.first, keep
             )
-            items.append(Item(view=update))
+            items.append(ReplyItem(view=update))
         return items
 
 
 @cache
-def _load(file: Path, name: str) -> Any:
+def _load_node_class(file: Path, name: str) -> Any:
     sys.path.insert(0, str(file.parent))
     if not file.exists():  # a package, or a module in one: `raft.node`
         return _find_class(importlib.import_module(file.stem), name)
-    loader = SourceFileLoader("handin" if file.stem in sys.modules else file.stem, str(file))
+    loader = SourceFileLoader("submission" if file.stem in sys.modules else file.stem, str(file))
     spec = importlib.util.spec_from_loader(loader.name, loader)
     assert spec is not None
     module = sys.modules[loader.name] = importlib.util.module_from_spec(spec)
@@ -81,7 +87,7 @@ def _find_class(module: ModuleType, name: str) -> Any:
 
 
 def serve(file: Path, name: str) -> None:
-    """Answer the lines of stdin until it ends."""
+    """Run the node class `name` from `file`, responding to JSON requests on stdin until EOF."""
     encode = msgspec.json.Encoder(enc_hook=vars).encode
     with os.fdopen(os.dup(1), "wb") as replies:
         os.dup2(2, 1)  # the student's own output goes to stderr
@@ -89,12 +95,12 @@ def serve(file: Path, name: str) -> None:
             prompt = decode_prompt(line)
             try:
                 if prompt.boot:
-                    member = Member(_load(file, name), prompt)
+                    member = Member(_load_node_class(file, name), prompt)
                 reply = b"[]" if prompt.boot else encode(member.step(prompt))
             except ModuleNotFoundError as error:
-                reply = encode([Item(error=f"{describe_exception(error)}; {IMPORT_RULE}")])
+                reply = encode([ReplyItem(error=f"{describe_exception(error)}; {IMPORT_RULE}")])
             except (Exception, SystemExit) as error:
-                reply = encode([Item(error=describe_exception(error))])
+                reply = encode([ReplyItem(error=describe_exception(error))])
             replies.write(reply + b"\n")
             replies.flush()
 

@@ -1,11 +1,13 @@
-"""Starts a command with limits, and isolated on Linux: `python -I -S launcher.py SETTINGS`.
+"""Executes a command with resource limits and, on Linux, in isolated namespaces.
 
-    launcher ──> process 1 of new namespaces ──> the command, without privileges
+Usage: `python -I -S launcher.py SETTINGS`.
 
-The command gets no network and sees only its own processes. Its root is a read-only tmpfs with
-read-only views of the `visible` paths except the `hidden` ones, the hand-in at `/handin`, the
-`libraries` in `/library`, and a small `/tmp`. Under root it runs as a user of its own; otherwise a
-user namespace takes that place.
+    launcher ──> PID 1 of new namespaces ──> the command, without privileges
+
+The command has no network access and sees only its own processes. Its root is a read-only tmpfs
+that contains read-only views of the `visible` paths except the `hidden` paths, the submission at
+`/submission`, the `libraries` in `/library`, and a small `/tmp`. If the launcher runs as root, the
+command runs as a dedicated user; otherwise it runs in a user namespace.
 
 Invariants:
     I1. If a step of the isolation fails, the command doesn't start.
@@ -38,23 +40,25 @@ BIND, RECURSIVE, PRIVATE = 1 << 12, 1 << 14, 1 << 18
 SET_PARENT_DEATH_SIGNAL, SET_SECCOMP, SET_NO_NEW_PRIVILEGES = 1, 22, 38
 NOBODY = 65534
 FIRST_USER = 2_000_000_000
-"""Added to the launcher's process id, it gives a user id that nobody else has."""
+"""The base of sandbox user ids. Adding the launcher's process id gives a unique user id."""
 DISK_BYTES = 8 << 20
 OPEN_FILES = 64
 DEVICES = ("/dev/null", "/dev/random", "/dev/urandom")
-"""Not `/dev/zero`: mapping it gives shared memory."""
+"""The devices in the sandbox. `/dev/zero` is excluded because mapping it creates shared memory."""
 MACHINES = {"x86_64": (0xC000003E, 9, 319), "aarch64": (0xC00000B7, 222, 279)}
-"""The kernel's number for each processor, and those of its calls `mmap` and `memfd_create`."""
+"""For each CPU architecture: its seccomp identifier, and the system call numbers of `mmap` and
+`memfd_create`.
+"""
 IO_URING_SETUP, MEMFD_SECRET, FIRST_X32_CALL = 425, 447, 1 << 30
 SHARED_ANONYMOUS = 0x21
 
 
 def launch(settings: dict[str, Any]) -> NoReturn:
-    """Become the command of `settings`, which `sandbox.py` writes."""
+    """Apply the limits in `settings` (written by `sandbox.py`), and execute its command."""
     if sys.platform == "linux":
         _prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
     with suppress(OSError):
-        _write("/proc/self/oom_score_adj", "1000")
+        _write_file("/proc/self/oom_score_adj", "1000")
     limits = {
         resource.RLIMIT_CORE: 0,
         resource.RLIMIT_FSIZE: DISK_BYTES,
@@ -63,48 +67,48 @@ def launch(settings: dict[str, Any]) -> NoReturn:
     if sys.platform == "linux":
         limits[getattr(resource, settings["memory_limit"])] = settings["memory"]
     if settings["isolated"]:
-        _isolate(settings)
+        _enter_namespaces(settings)
         limits[resource.RLIMIT_NPROC] = settings["processes"]
     else:
-        os.chdir(settings["handin"])
+        os.chdir(settings["submission"])
     for limit, value in limits.items():
         resource.setrlimit(limit, (value, value))
     os.execv(settings["command"][0], settings["command"])
 
 
-def _isolate(settings: dict[str, Any]) -> None:
-    """Return in a new, isolated process."""
+def _enter_namespaces(settings: dict[str, Any]) -> None:
+    """Enter new namespaces and drop privileges. Only the isolated child process returns."""
     user, group, own_user = os.geteuid(), os.getegid(), FIRST_USER + os.getpid()
-    _call("unshare", NEW_MOUNTS | NEW_IPC | NEW_PIDS | NEW_NETWORK | (NEW_USER if user else 0))
+    _call_libc("unshare", NEW_MOUNTS | NEW_IPC | NEW_PIDS | NEW_NETWORK | (NEW_USER if user else 0))
     if user:
-        _write("/proc/self/setgroups", "deny")
-        _write("/proc/self/uid_map", f"{NOBODY} {user} 1")
-        _write("/proc/self/gid_map", f"{NOBODY} {group} 1")
-    _continue_in_child()
+        _write_file("/proc/self/setgroups", "deny")
+        _write_file("/proc/self/uid_map", f"{NOBODY} {user} 1")
+        _write_file("/proc/self/gid_map", f"{NOBODY} {group} 1")
+    _fork_and_continue_in_child()
     _prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
     # System V objects take memory that no other limit counts; the settings are per namespace
     for name, value in (("shmmni", "0"), ("msgmni", "0"), ("sem", "0 0 0 0")):
         with suppress(OSError):
-            _write(f"/proc/sys/kernel/{name}", value)
-    _build_root(settings)
+            _write_file(f"/proc/sys/kernel/{name}", value)
+    _build_root_filesystem(settings)
     os.chroot(settings["root"])
-    os.chdir("/handin")
-    _continue_in_child()
+    os.chdir("/submission")
+    _fork_and_continue_in_child()
     os.setsid()
     if not user:
         os.setgroups([])
         os.setgid(own_user)
         os.setuid(own_user)
     _prctl(SET_NO_NEW_PRIVILEGES, 1)
-    _refuse_shared_memory()
+    _block_shared_memory_syscalls()
 
 
-def _refuse_shared_memory() -> None:
-    """Install a filter under which the system calls that create shared memory don't exist."""
+def _block_shared_memory_syscalls() -> None:
+    """Install a seccomp filter that fails system calls which create shared memory with ENOSYS."""
     if (machine := os.uname().machine) not in MACHINES:
         raise OSError(f"isolation needs one of {', '.join(MACHINES)}, found {machine}")
     processor, mmap, memfd_create = MACHINES[machine]
-    load, mask, if_equal, if_at_least, answer = 0x20, 0x54, 0x15, 0x35, 0x06
+    load, mask, if_equal, if_at_least, return_value = 0x20, 0x54, 0x15, 0x35, 0x06
     # operation, instructions to skip if true, and if false, operand
     program = (
         (load, 0, 0, 4),  # the processor
@@ -118,79 +122,79 @@ def _refuse_shared_memory() -> None:
         (load, 0, 0, 40),  # its fourth argument: the flags
         (mask, 0, 0, SHARED_ANONYMOUS),
         (if_equal, 1, 0, SHARED_ANONYMOUS),
-        (answer, 0, 0, 0x7FFF0000),  # allow
-        (answer, 0, 0, 0x00050000 | errno.ENOSYS),  # refuse
+        (return_value, 0, 0, 0x7FFF0000),  # allow
+        (return_value, 0, 0, 0x00050000 | errno.ENOSYS),  # refuse
     )
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *line) for line in program))
     header = struct.pack("HP", len(program), ctypes.addressof(code))
-    _call("prctl", SET_SECCOMP, ctypes.c_ulong(2), header)  # 2: a filter
+    _call_libc("prctl", SET_SECCOMP, ctypes.c_ulong(2), header)  # 2: a filter
 
 
-def _continue_in_child() -> None:
-    """Fork; the parent waits, and ends with the child's exit code."""
+def _fork_and_continue_in_child() -> None:
+    """Fork, and return only in the child. The parent waits and exits with the child's exit code."""
     if child := os.fork():
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
         os._exit(code if code >= 0 else 128 - code)
 
 
-def _build_root(settings: dict[str, Any]) -> None:
+def _build_root_filesystem(settings: dict[str, Any]) -> None:
     root = settings["root"]
     os.umask(0o022)
     _mount("none", "/", RECURSIVE | PRIVATE)
     _mount("tmpfs", root, NO_SUID, "mode=755,size=1m")
-    for folder in ("tmp", "proc"):
-        os.mkdir(f"{root}/{folder}")
+    for directory in ("tmp", "proc"):
+        os.mkdir(f"{root}/{directory}")
     _mount("tmpfs", f"{root}/tmp", NO_SUID | NO_DEVICES, f"size={DISK_BYTES},nr_inodes=1000")
     with suppress(PermissionError):  # some containers forbid it, and few programs need it
         _mount("proc", f"{root}/proc", READ_ONLY | NO_SUID | NO_DEVICES | NO_EXEC)
     for path in (*settings["visible"], *DEVICES):
-        _show(path, root + path)
+        _bind_read_only(path, root + path)
     for path in settings.get("hidden", ()):
-        _hide(root + path)
+        _hide_path(root + path)
     for path in settings.get("libraries", ()):
-        _show(path, f"{root}/library/{os.path.basename(path)}")
-    _show(settings["handin"], f"{root}/handin")
+        _bind_read_only(path, f"{root}/library/{os.path.basename(path)}")
+    _bind_read_only(settings["submission"], f"{root}/submission")
     _mount("none", root, REMOUNT | BIND | READ_ONLY | NO_SUID)
 
 
-def _show(source: str, target: str) -> None:
-    """Mount a read-only view of a file or folder."""
+def _bind_read_only(source: str, target: str) -> None:
+    """Bind-mount a file or directory read-only."""
     if os.path.isdir(source):
         os.makedirs(target, exist_ok=True)
     elif not os.path.exists(target):
         os.makedirs(os.path.dirname(target), exist_ok=True)
-        _write(target, "")
+        _write_file(target, "")
     _mount(source, target, BIND)
     # a user namespace may not clear the flags of the original mount
     locked = os.statvfs(source).f_flag & (NO_DEVICES | NO_EXEC)
     _mount("none", target, REMOUNT | BIND | READ_ONLY | NO_SUID | locked)
 
 
-def _hide(target: str) -> None:
+def _hide_path(target: str) -> None:
     """Make a file or directory appear empty, unless an earlier mount has already covered it."""
     if os.path.isdir(target):
         _mount("tmpfs", target, READ_ONLY | NO_SUID, "mode=755,size=4k")
     elif os.path.exists(target):
-        _show("/dev/null", target)
+        _bind_read_only("/dev/null", target)
 
 
 def _mount(source: str, target: str, flags: int, options: str = "") -> None:
     """Mount `source`: a path to bind, or the type of a new file system."""
     name = os.fsencode(source)
-    _call("mount", name, os.fsencode(target), name, ctypes.c_ulong(flags), options.encode())
+    _call_libc("mount", name, os.fsencode(target), name, ctypes.c_ulong(flags), options.encode())
 
 
 def _prctl(option: int, value: int) -> None:
-    _call("prctl", option, *map(ctypes.c_ulong, (value, 0, 0, 0)))
+    _call_libc("prctl", option, *map(ctypes.c_ulong, (value, 0, 0, 0)))
 
 
-def _call(function: str, *arguments: object) -> None:
+def _call_libc(function: str, *arguments: object) -> None:
     if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
         number = ctypes.get_errno()
         raise OSError(number, f"{function}: {os.strerror(number)}")
 
 
-def _write(path: str, text: str) -> None:
+def _write_file(path: str, text: str) -> None:
     with open(path, "wb") as file:
         file.write(text.encode())
 

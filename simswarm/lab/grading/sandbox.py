@@ -1,6 +1,6 @@
-"""Copies a hand-in, and makes a `Program` of it that sees only the copy and the system's software.
+"""Runs a student's submission in a sandbox that contains only its files and system software.
 
-Not here: the system calls that isolate it (`launcher.py`), the choice of software (`software.py`).
+The isolation is implemented in `launcher.py`, and `software.py` selects the visible software.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from simswarm.swarm.base.errors import FailedPrecondition
 
 MAX_BYTES = 64 << 20
 MAX_THREADS = 64
-"""Threads and processes of a program. A Python class gets none beside its own."""
+"""The limit on threads and processes of an executable. A Python class can't start any."""
 HOST = "simswarm.lab.grading.host"
 LIBRARY = "/library"
 """The place where the launcher mounts the Python packages of an isolated submission."""
@@ -38,89 +38,96 @@ _LAUNCHER = Path(__file__).with_name("launcher.py")
 
 
 @dataclass(frozen=True)
-class HandIn:
-    """A student's file or folder."""
+class Submission:
+    """The file or directory that a student submitted for grading."""
 
     path: Path
     file: str
     """The file to run, relative to the copy."""
     node_class: str = ""
-    """Empty for a program."""
+    """The name of the node's class, or an empty string if the submission is an executable."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Read `FILE:CLASS`, `FOLDER:MODULE.CLASS`, or the path of a program.
+        """Parse a submission argument: `FILE:CLASS`, `DIRECTORY:MODULE.CLASS` or an executable.
 
         Raises:
-            FailedPrecondition: it is none of these, or is a link, or too large.
+            FailedPrecondition: The argument is malformed, or its path is missing, a symbolic link
+                or too large.
         """
         location, name = text.rsplit(":", 1) if ":" in text else (text, "")
         path, (module, _, node_class) = Path(location), name.rpartition(".")
         if path.is_symlink():
-            raise FailedPrecondition(f"{path} is a link, which might lead to somebody else's work")
+            raise FailedPrecondition(
+                f"{path} is a symlink, which could point to another student's work"
+            )
         if not (path.is_file() or path.is_dir()):
             raise FailedPrecondition(f"there is no file {path}")
         if sum(part.lstat().st_size for part in (path, *path.rglob("*"))) > MAX_BYTES:
             raise FailedPrecondition(f"{path} is larger than {MAX_BYTES >> 20} MiB")
         if path.is_dir():
             if not module:
-                raise FailedPrecondition(f"name the module and the class: {path}:raft.MyRaft")
+                raise FailedPrecondition(f"expected a module and a class, as in {path}:raft.MyRaft")
             return cls(path, f"{module}.py", node_class)
         if not name and not os.access(path, os.X_OK):
-            raise FailedPrecondition(f"{path} isn't executable; for a class write {path}:MyRaft")
+            raise FailedPrecondition(
+                f"{path} isn't executable; to grade a class, pass {path}:MyRaft"
+            )
         return cls(path, path.name, name)
 
 
 class Sandbox:
-    """The surroundings of one hand-in, built in an empty `folder`."""
+    """The isolated environment of one submission, built in an empty directory."""
 
-    def __init__(self, handin: HandIn, folder: Path) -> None:
-        self._handin = handin
-        self._root, self._copy = folder / "root", folder / "handin"
-        self._library = folder / "library"
+    def __init__(self, submission: Submission, directory: Path) -> None:
+        self._submission = submission
+        self._root, self._copy = directory / "root", directory / "submission"
+        self._library = directory / "library"
         self._visible = find_visible_paths()
-        _fill_library(self._library)
+        _populate_package_directory(self._library)
         self._root.mkdir()
         self._copy.mkdir()
-        if handin.path.is_dir():
-            shutil.copytree(handin.path, self._copy, symlinks=True, dirs_exist_ok=True)
+        if submission.path.is_dir():
+            shutil.copytree(submission.path, self._copy, symlinks=True, dirs_exist_ok=True)
         else:
-            shutil.copyfile(handin.path, self._copy / handin.file)
+            shutil.copyfile(submission.path, self._copy / submission.file)
         for path in (self._copy, *self._copy.rglob("*"), *self._library.rglob("*")):
             if not path.is_symlink():
                 path.chmod(0o755)
 
-    def why_not_isolated(self, secrets: Iterable[Path]) -> str:
-        """Return the reason why the hand-in can't be kept from the machine and from these files;
-        empty if it can."""
+    def find_isolation_problem(self, secrets: Iterable[Path]) -> str:
+        """Return the reason why the submission can't be isolated, or an empty string if it can.
+
+        `secrets` are files that the submission must not be able to read.
+        """
         if sys.platform != "linux":
             return "isolation needs Linux"
-        for secret in (*secrets, self._handin.path.resolve().parent):
-            for shown in (*self._visible, self._handin.path):
+        for secret in (*secrets, self._submission.path.resolve().parent):
+            for shown in (*self._visible, self._submission.path):
                 if secret.resolve().is_relative_to(shown.resolve()):
-                    return f"it could read {secret}, which is inside {shown}"
-        # none of the hand-in's code runs here, so a failure is never the student's
-        command = self._launch(
+                    return f"the submission could read {secret}, which is inside {shown}"
+        # none of the submission's code runs here, so a failure is never the student's
+        command = self._build_launch_command(
             python_command("-S", "-c", f"import {HOST}, simswarm.lab"), isolated=True
         )
         probe = subprocess.run(
-            command, env=_environment(LIBRARY), capture_output=True, text=True, check=False
+            command, env=_build_environment(LIBRARY), capture_output=True, text=True, check=False
         )
         if probe.returncode:
             return probe.stderr.strip().rpartition("\n")[2] or f"exit code {probe.returncode}"
         return ""
 
     def program(self, *, isolated: bool) -> Program:
-        """Return the hand-in as a stand-in for a node's class."""
-        file, node_class = f"./{self._handin.file}", self._handin.node_class
+        """Return a node factory that runs the submission in subprocesses."""
+        file, node_class = f"./{self._submission.file}", self._submission.node_class
         # -S keeps installed packages off the import path, even without isolation.
         command = python_command("-S", "-m", HOST, file, node_class) if node_class else [file]
         name = node_class or f"lab.program({file!r})"
-        environment = _environment(LIBRARY if isolated else str(self._library))
-        return Program(self._launch(command, isolated=isolated), name, environment)
+        environment = _build_environment(LIBRARY if isolated else str(self._library))
+        return Program(self._build_launch_command(command, isolated=isolated), name, environment)
 
-    def _launch(self, command: list[str], *, isolated: bool) -> list[str]:
-        is_python = bool(self._handin.node_class)
+    def _build_launch_command(self, command: list[str], *, isolated: bool) -> list[str]:
+        is_python = bool(self._submission.node_class)
         if isolated and os.path.isabs(command[0]):
             # `../venv/bin/python` leads through a directory that the sandbox doesn't have.
             command = [os.path.normpath(command[0]), *command[1:]]
@@ -128,7 +135,7 @@ class Sandbox:
             "command": command,
             "isolated": isolated,
             "root": str(self._root),
-            "handin": str(self._copy),
+            "submission": str(self._copy),
             "visible": [str(path) for path in self._visible],
             "hidden": [str(path) for path in find_hidden_paths(self._visible)] if isolated else [],
             "libraries": [str(path) for path in self._library.iterdir()],
@@ -140,8 +147,8 @@ class Sandbox:
         return python_command("-I", "-S", str(_LAUNCHER), json.dumps(settings))
 
 
-def _fill_library(directory: Path) -> None:
-    """Create the only directory of Python packages that a submission can import from."""
+def _populate_package_directory(directory: Path) -> None:
+    """Populate a directory with the only Python packages that a submission may import."""
     for name in LAB_FILES:
         copy = directory / "simswarm" / name
         copy.parent.mkdir(parents=True, exist_ok=True)
@@ -150,7 +157,7 @@ def _fill_library(directory: Path) -> None:
     (directory / "msgspec").symlink_to(Path(msgspec.__file__).parent)
 
 
-def _environment(library: str) -> dict[str, str]:
+def _build_environment(library: str) -> dict[str, str]:
     return {
         "PATH": "/usr/local/bin:/usr/bin:/bin",
         "PYTHONPATH": library,

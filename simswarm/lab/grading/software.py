@@ -1,4 +1,4 @@
-"""Decide which software a submission can read, so that it finds no ready-made Raft.
+"""Selects the files visible in the grading sandbox, so students can't import a Raft library.
 
 Python libraries are allowed by name: every directory of installed packages is hidden, and the
 submission gets only `LAB_FILES` and msgspec. An import hook would not be enough, because the
@@ -45,12 +45,12 @@ def find_visible_paths() -> list[Path]:
 
 
 def find_hidden_paths(visible: Iterable[Path]) -> list[Path]:
-    """Return the paths inside the `visible` directories that may contain a Raft."""
+    """Return the paths to hide from a submission because they may contain a Raft library."""
     hidden = []
     for directory in visible:
         # `/lib` may be a link to `/usr/lib`. The sandbox mounts both, so both must be covered.
         target = directory.resolve()
-        hidden += [directory / path.relative_to(target) for path in _search(target)]
+        hidden += [directory / path.relative_to(target) for path in _find_paths_to_hide(target)]
     return hidden
 
 
@@ -59,27 +59,27 @@ def _find_python_prefixes() -> list[Path]:
 
 
 @cache
-def _search(root: Path) -> tuple[Path, ...]:
+def _find_paths_to_hide(root: Path) -> tuple[Path, ...]:
     found: list[Path] = []
     for parent, directories, files in os.walk(root):
         # A clone of simswarm also has Rafts in its tools, tests, notebooks and Git objects.
         is_clone = "simswarm" in directories and "pyproject.toml" in files
         for name in (*directories, *files):
             if is_clone or _HIDDEN_NAME.match(name):
-                parts = list(_exclude_python(Path(parent, name)))
+                parts = list(_exclude_interpreter_paths(Path(parent, name)))
                 found += parts
                 if name in directories and parts == [Path(parent, name)]:
                     directories.remove(name)
     return tuple(found)
 
 
-def _exclude_python(path: Path) -> Iterator[Path]:
+def _exclude_interpreter_paths(path: Path) -> Iterator[Path]:
     """Yield the parts of `path` that can be hidden without hiding the running interpreter."""
     prefixes = [prefix.resolve() for prefix in _find_python_prefixes()]
     if path.is_symlink() or path in prefixes:
         return
     if any(path in prefix.parents for prefix in prefixes):
         for child in path.iterdir():
-            yield from _exclude_python(child)
+            yield from _exclude_interpreter_paths(child)
     else:
         yield path

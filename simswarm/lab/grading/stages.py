@@ -1,4 +1,4 @@
-"""Reads the stages of an assignment. Each is one hunt, and gives all of its points or none."""
+"""Reads the stages of a graded assignment. Each stage is a fuzzing run, graded pass or fail."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from simswarm.scenario.text.translate import Translator
 
 
 class Stage(FrozenModel):
-    """The points for one hunt; the other fields are arguments of `lab.hunt`."""
+    """A graded part of an assignment: its name, its points and the arguments for `lab.hunt`."""
 
     name: str
     points: Annotated[float, Field(gt=0, allow_inf_nan=False)] = 1
-    profile: Literal["calm", "process", "network", "disk", "clock", "churn", "basic", "swarm"] = (
-        "swarm"
-    )
+    profile: Literal[
+        "no-faults", "process", "network", "disk", "clock", "churn", "basic", "swarm"
+    ] = "swarm"
     members: Annotated[int, Field(ge=1, le=9)] = 3
     seeds: Annotated[int, Field(ge=1, le=MAX_RUNS)] = 100
     promises: Promises = "all"
@@ -35,22 +35,22 @@ class Stage(FrozenModel):
     )
     stable_leader: bool = False
     needs_view: bool = False
-    """Give no points to a node without a view, which would be spared the checks of Raft."""
+    """If True, a node without `view()` fails, because its Raft invariants can't be checked."""
 
-    def salted_seeds(self, salt: str) -> range:
-        """Return seeds that nobody can foresee without the salt."""
+    def derive_seeds(self, salt: str) -> range:
+        """Derive the stage's random seeds from a secret salt, so students can't predict them."""
         first = int.from_bytes(sha256(ascii((salt, self.name)).encode()).digest()[:6])
         return range(first, first + self.seeds)
 
 
 class Assignment(FrozenModel):
-    """A file of stages."""
+    """The schema of the YAML file that lists an assignment's stages."""
 
     stages: tuple[Stage, ...]
 
 
 def read_stages(path: Path) -> tuple[Stage, ...]:
-    """Read a file of stages.
+    """Load and validate the stages of a graded assignment from a YAML file.
 
     Raises:
         ScenarioErrors: the file is wrong; every error has its line and column.
@@ -62,5 +62,5 @@ def read_stages(path: Path) -> tuple[Stage, ...]:
         problems = Translator(document, (), Assignment, document.data).problems(error)
         raise ScenarioErrors(problems) from None
     if not stages:
-        raise ScenarioErrors([document.problem("E102", "there is no stage", ("stages",))])
+        raise ScenarioErrors([document.problem("E102", "expected at least one stage", ("stages",))])
     return stages

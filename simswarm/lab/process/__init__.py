@@ -1,11 +1,12 @@
-"""Runs an unmodified Python program as a member in the lab.
+"""Runs an unmodified Python program as a cluster member, by patching the standard library.
 
     program ──> standard library ──seam──> threads, clocks, sockets, files ──> the lab's effects
 
-Reading order: `program` and `maelstrom` (the user's side), `group` (one run), `machine` (one boot,
-an ordinary node of the lab), `seam` (the only module that changes the standard library), and
-`scheduler`. `shared_state` notices data that outlives a boot. The others each simulate a part of
-the operating system. Their `calls` name the functions of the standard library that they replace.
+Reading order: `program` and `maelstrom` (the public API), `group` (all machines of a run),
+`machine` (one member from boot to crash), `seam` (the only module that patches the standard
+library), and `scheduler`. `shared_state` detects data that survives a reboot. Each other module
+simulates a part of the operating system; its `calls` maps standard library functions to their
+replacements.
 
-The rest of the lab doesn't import this package; it knows the protocols of `lab/hosting.py`.
+The rest of the lab doesn't import this package, and uses only the protocols in `lab/hosting.py`.
 """

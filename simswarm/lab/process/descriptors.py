@@ -19,25 +19,27 @@ from typing import Any, Self
 from simswarm.lab.process.scheduler import Calls, Scheduler
 
 FIRST_NUMBER = 1 << 30
-"""No real descriptor is as high, so a call that misses the seam fails and harms nothing."""
+"""The first simulated descriptor number. It exceeds all real ones, so an unpatched system call
+fails harmlessly.
+"""
 _EDGE_OR_ONE_SHOT = 3 << 30
 """EPOLLET and EPOLLONESHOT."""
 
 
-def os_error(code: int, *path: object) -> OSError:
-    """Return the exception for an error number."""
+def make_os_error(code: int, *path: object) -> OSError:
+    """Return the `OSError` for an errno value."""
     return OSError(code, os.strerror(code), *path)
 
 
 class Descriptor:
-    """The object behind a file descriptor. This base class behaves like `/dev/null`."""
+    """The base class of simulated open files, pipes and sockets. It behaves like `/dev/null`."""
 
     kind = stat.S_IFCHR
     timeout: float | None = None
-    """Seconds for which reading may wait; 0 if it is non-blocking."""
+    """The read timeout in seconds: 0 for non-blocking mode, or None to block indefinitely."""
 
     def events(self) -> int:
-        """Return the bits that `poll` reports now."""
+        """Return the current `poll` event mask."""
         return POLLIN | POLLOUT
 
     def read(self, size: int) -> bytes:
@@ -51,7 +53,7 @@ class Descriptor:
 
 
 class Reader(Descriptor):
-    """The end of a pipe that is read."""
+    """The read end of a simulated pipe."""
 
     kind = stat.S_IFIFO
 
@@ -73,7 +75,7 @@ class Reader(Descriptor):
 
 
 class Writer(Descriptor):
-    """The end of a pipe that is written."""
+    """The write end of a simulated pipe."""
 
     kind = stat.S_IFIFO
 
@@ -92,7 +94,7 @@ class Writer(Descriptor):
 
 
 class LineWriter(Descriptor):
-    """A pipe to the lab, which gets each complete line."""
+    """An output stream that passes each complete line to a callback."""
 
     kind = stat.S_IFIFO
 
@@ -109,7 +111,7 @@ class LineWriter(Descriptor):
             self.on_line(line.decode(errors="replace"))
 
 
-def _number(file: Any) -> int:
+def _get_fileno(file: Any) -> int:
     number: int = file if isinstance(file, int) else file.fileno()
     if number < 0:
         raise ValueError(f"file descriptor cannot be a negative integer ({number})")
@@ -117,14 +119,14 @@ def _number(file: Any) -> int:
 
 
 class Descriptors:
-    """The open descriptors of one boot."""
+    """The file descriptor table of a simulated process."""
 
     def __init__(self, scheduler: Scheduler, standard: Iterable[Descriptor]) -> None:
         self.scheduler = scheduler
         self._open = dict(enumerate(standard))
 
-    def calls(self) -> Calls:
-        """Return the replacements for the standard library."""
+    def build_replacements(self) -> Calls:
+        """Return the simulated replacements for file descriptor and polling functions, by name."""
         return {
             "os:read": self.read,
             "os:write": self.write,
@@ -145,14 +147,14 @@ class Descriptors:
         }
 
     def __getitem__(self, file: Any) -> Descriptor:
-        found = self._open.get(file if isinstance(file, int) else file.fileno())
-        if found is None:
-            self.scheduler.spin()
-            raise os_error(errno.EBADF)
-        return found
+        descriptor = self._open.get(file if isinstance(file, int) else file.fileno())
+        if descriptor is None:
+            self.scheduler.detect_busy_loop()
+            raise make_os_error(errno.EBADF)
+        return descriptor
 
     def add(self, descriptor: Descriptor) -> int:
-        """Return the lowest free number, which now stands for this descriptor."""
+        """Register a descriptor under the lowest free number, and return that number."""
         number = next(number for number in count(FIRST_NUMBER) if number not in self._open)
         self._open[number] = descriptor
         return number
@@ -164,11 +166,11 @@ class Descriptors:
             descriptor.close()
 
     def wait_readable(self, descriptor: Descriptor, timeout: float | None) -> None:
-        """Wait until reading would return, or raise the error of a socket with this timeout."""
+        """Block until the descriptor is readable, or raise a socket's timeout error."""
         if descriptor.kind != stat.S_IFREG:
-            self.scheduler.spin()
+            self.scheduler.detect_busy_loop()
         if not self.scheduler.wait(lambda: descriptor.events() & POLLIN, timeout):
-            raise os_error(errno.EAGAIN) if timeout == 0 else TimeoutError("timed out")
+            raise make_os_error(errno.EAGAIN) if timeout == 0 else TimeoutError("timed out")
 
     def read(self, number: int, size: int) -> bytes:
         descriptor = self[number]
@@ -176,7 +178,7 @@ class Descriptors:
         data = descriptor.read(size)
         # Python caches files such as source code, so reading one must not change the run
         if data and descriptor.kind != stat.S_IFREG:
-            self.scheduler.note_io()
+            self.scheduler.record_io_activity()
         return data
 
     def write(self, number: int, buffer: Any) -> int:
@@ -185,31 +187,31 @@ class Descriptors:
         return len(data)
 
     def poll(self, masks: dict[int, int], timeout: float | None) -> list[tuple[int, int]]:
-        """Wait up to `timeout` seconds; return the numbers and bits of descriptors with events."""
+        """Wait up to `timeout` seconds, and return the ready `(descriptor, events)` pairs."""
 
         def events() -> list[tuple[int, int]]:
-            found = []
+            ready = []
             for number, mask in masks.items():
                 descriptor = self._open.get(number)
                 if bits := descriptor.events() & (mask | POLLERR) if descriptor else POLLNVAL:
-                    found.append((number, bits))
-            return found
+                    ready.append((number, bits))
+            return ready
 
-        self.scheduler.spin()
+        self.scheduler.detect_busy_loop()
         self.scheduler.wait(events, timeout)
         return events()
 
     def _select(self, reads: Any, writes: Any, errors: Any, timeout: float | None = None) -> Any:
         if timeout is not None and timeout < 0:
             raise ValueError("timeout must be non-negative")
-        wanted = [(file, _number(file), POLLIN) for file in reads]
-        wanted += [(file, _number(file), POLLOUT) for file in writes]
+        wanted = [(file, _get_fileno(file), POLLIN) for file in reads]
+        wanted += [(file, _get_fileno(file), POLLOUT) for file in writes]
         masks: dict[int, int] = {}
         for _, number, bit in wanted:
             masks[number] = masks.get(number, 0) | bit
         events = dict(self.poll(masks, timeout))
         if POLLNVAL in events.values():
-            raise os_error(errno.EBADF)
+            raise make_os_error(errno.EBADF)
         ready: dict[int, list[Any]] = {POLLIN: [], POLLOUT: []}
         for file, number, bit in wanted:
             if events.get(number, 0) & bit:
@@ -229,12 +231,12 @@ class Descriptors:
         if command == fcntl.F_SETFL:
             self._set_blocking(file, not argument & os.O_NONBLOCK)
         elif command not in (fcntl.F_GETFD, fcntl.F_SETFD):
-            self.scheduler.refuse(f"the command {command} of fcntl")
+            self.scheduler.refuse(f"fcntl command {command}")
         return 0
 
 
 class Poll:
-    """A `select.poll`."""
+    """A simulated `select.poll` object."""
 
     def __init__(self, descriptors: Descriptors) -> None:
         self._descriptors = descriptors
@@ -243,12 +245,12 @@ class Poll:
     def register(self, fd: Any, eventmask: int = POLLIN | POLLOUT) -> None:
         if eventmask & _EDGE_OR_ONE_SHOT:
             self._descriptors.scheduler.refuse("epoll with EPOLLET or EPOLLONESHOT")
-        self._masks[_number(fd)] = eventmask
+        self._masks[_get_fileno(fd)] = eventmask
 
     modify = register
 
     def unregister(self, fd: Any) -> None:
-        del self._masks[_number(fd)]
+        del self._masks[_get_fileno(fd)]
 
     def poll(self, timeout: float | None = None) -> list[tuple[int, int]]:
         seconds = None if timeout is None or timeout < 0 else timeout / 1000
@@ -256,14 +258,14 @@ class Poll:
 
 
 class Epoll(Poll):
-    """A `select.epoll`. Unlike `poll`, it counts in seconds and forgets closed descriptors."""
+    """A simulated `select.epoll` object, which takes timeouts in seconds and drops closed files."""
 
     def __init__(self, descriptors: Descriptors, sizehint: int = -1, flags: int = 0) -> None:
         super().__init__(descriptors)
 
     def unregister(self, fd: Any) -> None:
-        if self._masks.pop(_number(fd), None) is None:
-            raise os_error(errno.ENOENT)
+        if self._masks.pop(_get_fileno(fd), None) is None:
+            raise make_os_error(errno.ENOENT)
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
         events = super().poll(timeout and timeout * 1000)

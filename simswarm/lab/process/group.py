@@ -1,4 +1,4 @@
-"""The machines of one run, and the faults that only their operating systems notice."""
+"""Manages the simulated machines of a run, and passes crashes and connection resets to them."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from simswarm.lab.hangs import watch_real_waits
-from simswarm.lab.process.imports import Shared
-from simswarm.lab.process.machine import Machine, Program, Surroundings
+from simswarm.lab.hangs import detect_blocking_hangs
+from simswarm.lab.process.imports import SharedCode
+from simswarm.lab.process.machine import Machine, MachineProgram, RunContext
 from simswarm.lab.process.network import Repeats, decode_packet
-from simswarm.lab.process.seam import Seam
+from simswarm.lab.process.seam import StdlibPatcher
 from simswarm.lab.process.shared_state import (
-    SharedContents,
-    contents_of,
+    SharedVariablesSnapshot,
     count_module_attributes,
     find_added_attributes,
-    find_changes,
+    find_changed_variables,
+    snapshot_shared_state,
 )
 from simswarm.lab.vocabulary import Setup
 from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
@@ -31,60 +31,65 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
 YOUNG_COLLECTIONS = 40
-"""Garbage collections between two full ones, which free the worlds of earlier runs. Python starts
-none by itself in the short time between runs."""
+"""The number of young-generation garbage collections between two full collections. Full collections
+free earlier runs, and Python triggers none in the short time between runs.
+"""
 
 
 class MachineGroup:
-    """Boots the machines of a run, and observes its world."""
+    """The set of simulated machines in a test run. It boots them and notifies them of faults."""
 
     def __init__(
-        self, world: World, load: Callable[[Machine], Program], shared: Shared, repeats: Repeats
+        self,
+        world: World,
+        load: Callable[[Machine], MachineProgram],
+        shared: SharedCode,
+        repeats: Repeats,
     ) -> None:
         self.exceptions: Counter[str] = Counter()
         self.failed_requests: dict[str, str] = {}
         self.shared_packages = shared.imported_early
         self._world, self._load, self._shared, self._repeats = world, load, shared, repeats
-        self._seam = Seam()
+        self._seam = StdlibPatcher()
         self._boots: list[Machine] = []
-        self._up: dict[str, Machine] = {}
+        self._running: dict[str, Machine] = {}
         self._without_power: set[str] = set()
         self.changed_variable = ""
         self.suspect_variables: set[str] = set()
         self._attribute_counts = count_module_attributes()
-        self._first_contents = self._shared_contents()
+        self._first_contents = self._snapshot_shared_variables()
         world.observers.append(self)
 
     def boot(self, setup: Setup) -> Machine:
-        """Return the next boot of a member."""
+        """Create the machine for a member that is booting."""
         name = setup.name
         if any(earlier.setup.name == name for earlier in self._boots):
-            self._compare_shared_contents()
-        surroundings = Surroundings(
+            self._detect_shared_variable_changes()
+        context = RunContext(
             self._seam,
             self._shared,
             self.exceptions,
             self.failed_requests,
             partial(self._read_clocks, self._world.host(name)),
-            partial(self._is_refusing, name),
+            partial(self._is_refusing_connections, name),
             self._repeats,
             lost_power=name in self._without_power,
         )
         self._without_power.discard(name)
-        self._up[name] = Machine(setup, surroundings, self._load)
-        self._boots.append(self._up[name])
-        return self._up[name]
+        self._running[name] = Machine(setup, context, self._load)
+        self._boots.append(self._running[name])
+        return self._running[name]
 
     def has_data(self, packet: bytes) -> bool:
-        """Return False for a packet that only TCP itself needs."""
+        """Return True if a packet carries application data, unlike a TCP control segment."""
         return bool(decode_packet(packet).data)
 
     @contextmanager
-    def running(self) -> Iterator[None]:
-        """Let machines run in this block, and end their threads after it."""
+    def manage_lifetime(self) -> Iterator[None]:
+        """Return a context manager for a test run that ends all simulated threads on exit."""
         # the first `finalize` of a process registers an exit handler, which a program can't do
         weakref.finalize(self, bool).detach()
-        with watch_real_waits(), self._seam.run(), ExitStack() as stack:
+        with detect_blocking_hangs(), self._seam.run(), ExitStack() as stack:
             stack.callback(sys.setrecursionlimit, sys.getrecursionlimit())
             if gc.isenabled():
                 stack.callback(gc.enable)
@@ -93,7 +98,7 @@ class MachineGroup:
             gc.disable()
             _, young, middle = gc.get_count()
             gc.collect(2 if young >= YOUNG_COLLECTIONS or middle > 1 else 0)
-            stack.callback(self._close)
+            stack.callback(self._close_machines)
             try:
                 yield
             except BaseException as error:
@@ -102,23 +107,23 @@ class MachineGroup:
                 traceback.clear_frames(error.__traceback__)
                 raise
             if len(self._boots) > 1:
-                self._compare_shared_contents()
+                self._detect_shared_variable_changes()
         # Even after a single boot: later runs find these attributes already in place.
         self.suspect_variables.update(find_added_attributes(self._attribute_counts))
 
-    def _shared_contents(self) -> SharedContents:
+    def _snapshot_shared_variables(self) -> SharedVariablesSnapshot:
         shared = self._shared
         # a test's `assert` refers to pytest, and through it to all other tests
         skipped = shared.packages.difference(shared.imported_early) | {"pytest", "_pytest"}
-        return contents_of(shared.adapter, skipped, self._seam.originals())
+        return snapshot_shared_state(shared.adapter, skipped, self._seam.get_originals())
 
-    def _compare_shared_contents(self) -> None:
+    def _detect_shared_variable_changes(self) -> None:
         if not self.changed_variable:
-            first, now = self._first_contents, self._shared_contents()
-            self.changed_variable = next(iter(find_changes(first.named, now.named)), "")
-            self.suspect_variables.update(find_changes(first.indirect, now.indirect))
+            first, now = self._first_contents, self._snapshot_shared_variables()
+            self.changed_variable = next(iter(find_changed_variables(first.named, now.named)), "")
+            self.suspect_variables.update(find_changed_variables(first.indirect, now.indirect))
 
-    def _close(self) -> None:
+    def _close_machines(self) -> None:
         for machine in self._boots:
             machine.close()
         if self._boots:
@@ -127,37 +132,39 @@ class MachineGroup:
     def _read_clocks(self, host: Host) -> Now:
         return host.clock.now(self._world.now)
 
-    def _is_refusing(self, name: str, peer: str) -> bool:
-        if peer in self._up or peer in self._without_power:
+    def _is_refusing_connections(self, name: str, peer: str) -> bool:
+        if peer in self._running or peer in self._without_power:
             return False
         has_booted = self._world.host(peer).boot_number > 0
         return has_booted and not self._world.overlay_link(peer, name).cut
 
     def on_crash(self, host: Host) -> None:
-        """Let the kernel of a killed process close its connections."""
-        del self._up[host.name]
+        """Record a node crash. If only the process died, close the peers' connections to it."""
+        del self._running[host.name]
         if not host.port.powered:
             self._without_power.add(host.name)
             return
-        for name, machine in self._up.items():
+        for name, machine in self._running.items():
             now = self._read_clocks(self._world.host(name)).mono
             machine.network.on_peer_killed(host.name, now)
-            self._wake(name, host.name)
+            self._wake_machine(name, host.name)
 
     def on_record(self, record: TraceRecord) -> None:
-        """Break connections when a fault resets them."""
+        """Break the affected TCP connections if a trace record reports a connection reset."""
         if record.kind == "network.reset":
-            one, other = record.get("targets")
-            for name, peer in ((one, other), (other, one)):
-                if name in self._up:
-                    self._up[name].network.break_connections(peer)
-                    self._wake(name, peer)
+            first_name, second_name = record.get("targets")
+            for name, peer in ((first_name, second_name), (second_name, first_name)):
+                if name in self._running:
+                    self._running[name].network.break_connections(peer)
+                    self._wake_machine(name, peer)
 
-    def _wake(self, name: str, peer: str) -> None:
-        self._world.env.call_in(0, self._world.host(name).give, PeerLost(peer, Channel.DATAGRAM))
+    def _wake_machine(self, name: str, peer: str) -> None:
+        self._world.env.call_in(
+            0, self._world.host(name).deliver_input, PeerLost(peer, Channel.DATAGRAM)
+        )
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing."""
+        """Ignore the boot notification; machines are created by `boot`."""
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Do nothing."""
+        """Do nothing: this observer only handles crashes and connection resets."""

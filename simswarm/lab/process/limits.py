@@ -1,7 +1,7 @@
-"""Lists the functions that end a run because they aren't simulated, and those without effect.
+"""Lists the standard library functions that are unsupported in the lab, or replaced by no-ops.
 
 Invariants:
-    I1. A system call of `os` is refused unless it is simulated or listed as harmless.
+    I1. A system call in `os` aborts the run unless it is simulated or listed as harmless.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _SYSTEM_CALLS = tuple(
 _REFUSED = {
     **{f"os:{name}": f"os.{name}" for name in _SYSTEM_CALLS},
     "subprocess:Popen.__init__": "a subprocess",
-    "multiprocessing.process:BaseProcess.start": "a subprocess of multiprocessing",
+    "multiprocessing.process:BaseProcess.start": "a subprocess started by multiprocessing",
     "multiprocessing.synchronize:SemLock.__init__": "multiprocessing",
     "_posixshmem:shm_open": "shared memory",
     "ssl:SSLContext.wrap_socket": "TLS",
@@ -36,8 +36,8 @@ _REFUSED = {
     "sqlite3:Connection": "the C extension sqlite3",
     "_dbm:open": "the C extension dbm.ndbm",
     "_gdbm:open": "the C extension dbm.gnu",
-    "ctypes:CDLL.__init__": "a C library of ctypes",
-    "_socket:socket": "a socket whose class was made before the run",
+    "ctypes:CDLL.__init__": "a C library loaded by ctypes",
+    "_socket:socket": "a socket whose class was defined before the simulation started",
     "socket:dup": "socket.dup",
     "socket:close": "socket.close",
     "fcntl:ioctl": "fcntl.ioctl",
@@ -46,7 +46,7 @@ _REFUSED = {
         for name in ("alarm", "setitimer", "raise_signal", "pthread_kill", "sigwait")
     },
 }
-_WITHOUT_EFFECT = (
+_NO_OPS = (
     *("os:putenv", "os:unsetenv", "os:umask", "os:nice", "os:register_at_fork"),
     *("os:set_inheritable", "os:get_inheritable", "os:posix_fadvise"),
     *("fcntl:flock", "fcntl:lockf"),  # no other process could hold the lock
@@ -57,15 +57,15 @@ _EMPTY_DISK = posix.statvfs_result((4096, 4096, *[1 << 28] * 6, 0, 255))
 CORES = 4
 
 
-def limit_calls(scheduler: Scheduler) -> Calls:
-    """Return the replacements for the standard library, which simulated calls override."""
+def build_fallback_replacements(scheduler: Scheduler) -> Calls:
+    """Return the fallback replacements for standard library functions that aren't simulated."""
 
-    def refuse(what: str, /, *_: object, **__: object) -> NoReturn:
-        scheduler.refuse(what, "turn it off in the program's settings if you can")
+    def refuse(feature: str, /, *_: object, **__: object) -> NoReturn:
+        scheduler.refuse(feature, "disable this feature in the program's settings if possible")
 
     return {
-        **{name: partial(refuse, what) for name, what in _REFUSED.items()},
-        **dict.fromkeys(_WITHOUT_EFFECT, lambda *_, **__: 0),
+        **{name: partial(refuse, feature) for name, feature in _REFUSED.items()},
+        **dict.fromkeys(_NO_OPS, lambda *_, **__: 0),
         # a member gets no signals, and ends only by a crash
         **dict.fromkeys(("signal:signal", "signal:getsignal"), lambda *_: signal.SIG_DFL),
         "signal:set_wakeup_fd": lambda *_, **__: -1,

@@ -1,9 +1,9 @@
-"""One boot of a program: a node of the lab that is made of all simulated parts.
+"""Combines the simulated threads, clocks, network and disk into a machine that runs a program.
 
 Invariants:
     I1. After a crash no thread runs until the run is over, so no `finally` block or buffer has an
         effect.
-    I2. Views and descriptions of messages don't change the run.
+    I2. Taking a view or describing a message doesn't affect the run.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from gc import collect as real_collect
 from random import Random
 from typing import Any, NoReturn, Protocol
 
-from simswarm.hunt.raft.found import InvariantViolated
+from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.adapter import NO_EXCEPTION
 from simswarm.lab.hosting import NotSimulated
-from simswarm.lab.process.clocks import Clocks, random_calls
+from simswarm.lab.process.clocks import Clocks, build_random_replacements
 from simswarm.lab.process.descriptors import Descriptors, LineWriter, Reader
 from simswarm.lab.process.disk import Disk
 from simswarm.lab.process.files import Files
-from simswarm.lab.process.imports import Imports, Shared
-from simswarm.lab.process.limits import limit_calls
+from simswarm.lab.process.imports import Imports, SharedCode
+from simswarm.lab.process.limits import build_fallback_replacements
 from simswarm.lab.process.network import (
     FREE_PACKETS,
     MAX_PACKETS,
@@ -36,16 +36,17 @@ from simswarm.lab.process.network import (
     decode_packet,
 )
 from simswarm.lab.process.scheduler import Calls, Scheduler, never
-from simswarm.lab.process.seam import Seam
+from simswarm.lab.process.seam import StdlibPatcher
 from simswarm.lab.process.sockets import Sockets
-from simswarm.lab.process.streams import stream_calls
+from simswarm.lab.process.streams import build_stream_replacements
 from simswarm.lab.process.threads import Threads
 from simswarm.lab.process.variables import (
+    build_output_suppressing_variables,
+    build_process_variables,
     is_enabled_for,
-    process_variables,
-    silent_variables,
 )
 from simswarm.lab.tracebacks import describe_callers, describe_exception
+from simswarm.lab.view_checks import ENDLESS
 from simswarm.lab.vocabulary import (
     Effect,
     Input,
@@ -60,17 +61,18 @@ from simswarm.lab.vocabulary import (
     Timer,
     View,
 )
-from simswarm.lab.watching import ENDLESS
 from simswarm.swarm.base.time import MILLISECOND, Now
 
 PAUSES_PER_TIMEOUT = 100
-"""A busy loop runs at least this often in each election timeout."""
+"""The minimum number of times that a paused busy loop resumes per election timeout."""
 PACKETS_PER_TIMEOUT = 1000
-"""The rate of a step's packets after the free ones, so that sending until a deadline ends."""
+"""The send rate after a step's first `FREE_PACKETS`, so that a loop that sends until a deadline
+terminates.
+"""
 
 
-class Program(Protocol):
-    """The code on a machine. Each method is called in a simulated thread."""
+class MachineProgram(Protocol):
+    """The interface of the program on a machine. Each method is called in a simulated thread."""
 
     has_view: bool
 
@@ -81,11 +83,11 @@ class Program(Protocol):
 
 
 @dataclass(frozen=True)
-class Surroundings:
-    """The parts of a run that a machine needs, besides its `Setup`."""
+class RunContext:
+    """The state and callbacks that a test run provides to a simulated machine."""
 
-    seam: Seam
-    shared: Shared
+    seam: StdlibPatcher
+    shared: SharedCode
     exceptions: Counter[str]
     failed_requests: dict[str, str]
     read_clocks: Callable[[], Now]
@@ -95,9 +97,11 @@ class Surroundings:
 
 
 class Machine:
-    """A member's operating system and process, from a boot to a crash."""
+    """A simulated operating system and process for one cluster node. It is replaced on reboot."""
 
-    def __init__(self, setup: Setup, run: Surroundings, load: Callable[[Machine], Program]) -> None:
+    def __init__(
+        self, setup: Setup, run: RunContext, load: Callable[[Machine], MachineProgram]
+    ) -> None:
         self.setup, self._run = setup, run
         self.log_lines: list[str] = []
         self._effects: list[Effect] = []
@@ -106,7 +110,7 @@ class Machine:
         longest_pause = self._election_timeout // PAUSES_PER_TIMEOUT
         self.scheduler = scheduler = Scheduler(Random(setup.random.getrandbits(64)), longest_pause)
         self.threads = Threads(scheduler, self._on_thread_error)
-        self.network = Network(setup, scheduler, self._send, run.is_refusing, run.repeats)
+        self.network = Network(setup, scheduler, self._send_packet, run.is_refusing, run.repeats)
         self.stdin, self.stdout = Reader(), LineWriter(self.log_lines.append)
         standard = self.stdin, self.stdout, LineWriter(self.log_lines.append)
         descriptors = Descriptors(scheduler, standard)
@@ -114,18 +118,18 @@ class Machine:
         self._disk = Disk(setup, scheduler, self.emit, lost_power=run.lost_power)
         self._imports = Imports(run.shared, run.seam, scheduler)
         files = Files(self._disk, descriptors)
-        self._variables = process_variables(files, run.shared.locks, self._count)
+        self._variables = build_process_variables(files, run.shared.locks, self._count_exception)
         self._calls: Calls = {
-            **limit_calls(scheduler),
-            **random_calls(Random(setup.random.getrandbits(64))),
-            **self._clocks.calls(),
-            **self.threads.calls(),
-            **descriptors.calls(),
-            **Sockets(self.network, descriptors).calls(),
-            **files.calls(),
-            **stream_calls(files),
-            **self._imports.calls(),
-            **dict.fromkeys(("os:_exit", "os:abort"), self._exit),
+            **build_fallback_replacements(scheduler),
+            **build_random_replacements(Random(setup.random.getrandbits(64))),
+            **self._clocks.build_replacements(),
+            **self.threads.build_replacements(),
+            **descriptors.build_replacements(),
+            **Sockets(self.network, descriptors).build_replacements(),
+            **files.build_replacements(),
+            **build_stream_replacements(files),
+            **self._imports.build_replacements(),
+            **dict.fromkeys(("os:_exit", "os:abort"), self._exit_process),
             "logging:Logger.isEnabledFor": is_enabled_for,
         }
         self._packets = 0
@@ -134,7 +138,7 @@ class Machine:
         self._is_saving = self._is_closed = False
         self._booted_at = run.read_clocks().mono
         self._is_loading = True
-        """True until the program has nothing left to compute or to sync for the first time."""
+        """True during startup, until the program first blocks on something other than `fsync`."""
         self._program = load(self)
 
     def step(self, given: Input, now: int) -> list[Effect]:
@@ -146,21 +150,21 @@ class Machine:
         self._packets = 0
         match given:
             case Start():
-                scheduler.spawn(self._main)
+                scheduler.spawn(self._run_main)
             case Message(source, data):
                 self.network.receive(source, decode_packet(data))
             case Request(id) if self._is_loading:
                 self.emit(NotLeader(id))
             case Request():
-                scheduler.note_io()
+                scheduler.record_io_activity()
                 self.threads.spawn(partial(self._program.serve, given))
             case Saved(count):
                 self._disk.saved = count
             case Timeout():
                 self._timer = math.inf
                 self.network.retransmit()
-        if scheduler.runnable(clocks.mono):
-            self._inside(self._run_threads, clocks.mono)
+        if scheduler.find_runnable_threads(clocks.mono):
+            self._call_with_simulated_stdlib(self._run_threads, clocks.mono)
         self.network.acknowledge()
         deadline = min(scheduler.deadline, self.network.deadline)
         if deadline < self._timer:
@@ -172,42 +176,47 @@ class Machine:
         return effects
 
     def view(self) -> View | None:
-        """Return the program's state after the last step, if it is known."""
+        """Return the program's Raft state after the last step, or None if it is unavailable."""
         # a member that is alone commits in the step that writes, and a crash can cut that short
         return None if self._is_saving and not self.setup.others else self._view
 
     def describe(self, data: bytes) -> str:
-        """Put a packet into words; empty for one that the program doesn't notice."""
+        """Format a packet for reports. Return an empty string for an ACK or a keepalive probe."""
         packet = decode_packet(data)
         if isinstance(packet, Segment) and not packet.data:
             return "" if packet.kind in ("ack", "data") else f"TCP {packet.kind}"
         describe = partial(self._program.describe, packet.data)
-        return str(self._inside(self.scheduler.inspect, describe))
+        return str(self._call_with_simulated_stdlib(self.scheduler.inspect, describe))
 
     def close(self) -> None:
-        """End the threads, and leave the program's objects to `collect_garbage`."""
+        """Terminate the simulated threads. `collect_garbage` frees the program's objects later."""
         self._is_closed = True
-        self._inside(self.scheduler.close)
-        garbage: list[object] = [self._program, self._imports.take(), self._variables, self._view]
+        self._call_with_simulated_stdlib(self.scheduler.close)
+        garbage: list[object] = [
+            self._program,
+            self._imports.pop_private_modules(),
+            self._variables,
+            self._view,
+        ]
         garbage.append(garbage)  # only the garbage collector frees a cycle
         del self._program
-        self._variables, self._view = silent_variables(), None
+        self._variables, self._view = build_output_suppressing_variables(), None
 
     def collect_garbage(self) -> None:
-        """Free the objects of closed machines here, where their finalizers reach nothing real."""
-        self._inside(real_collect, 0)
+        """Collect garbage inside the simulation, so that finalizers can't touch real resources."""
+        self._call_with_simulated_stdlib(real_collect, 0)
 
     def fail(self, invariant: str, message: str) -> NoReturn:
-        """End the run with a violation."""
+        """Abort the test run, and report a violation of the given invariant."""
         self.scheduler.abort(InvariantViolated(invariant, message))
 
-    def note_failed_request(self, description: str) -> None:
-        """Remember how a request has failed, to explain a lack of progress."""
+    def record_failed_request(self, description: str) -> None:
+        """Record why a client request failed, for the error message if the cluster stalls."""
         if not self._is_closed:
             self._run.failed_requests[self.setup.name] = description
 
-    def _inside(self, function: Callable[..., Any], *args: object) -> Any:
-        """Call a function while this machine has the standard library."""
+    def _call_with_simulated_stdlib(self, function: Callable[..., Any], *args: object) -> Any:
+        """Call a function with the standard library redirected to this machine."""
         seam = self._run.seam
         seam.enter(self._calls, self._variables, self.scheduler)
         self._imports.enter()
@@ -228,7 +237,7 @@ class Machine:
         can_view = self._program.has_view and not self._disk.syncing and not self._is_loading
         self._view = self.scheduler.inspect(self._program.view) if can_view else None
 
-    def _main(self) -> None:
+    def _run_main(self) -> None:
         threading.current_thread()  # other threads may ask for its object
         try:
             self._program.main()
@@ -241,25 +250,25 @@ class Machine:
             self.scheduler.wait(never)
         self.fail(NO_EXCEPTION, message)
 
-    def _send(self, packet: Send) -> None:
+    def _send_packet(self, packet: Send) -> None:
         self.emit(packet)
         if self.scheduler.running is not None:
             self._packets += 1
             if self._packets > FREE_PACKETS:
                 self.scheduler.now += self._election_timeout // PACKETS_PER_TIMEOUT
             if max(self._packets, self.scheduler.running.sends) > MAX_PACKETS:
-                flood = f"it has sent {MAX_PACKETS:,} messages without waiting"
+                flood = f"the program has sent {MAX_PACKETS:,} messages without waiting"
                 self.fail(ENDLESS, flood + describe_callers())
 
-    def _exit(self, *code: int) -> NoReturn:
+    def _exit_process(self, *code: int) -> NoReturn:
         self.fail(NO_EXCEPTION, f"the process exits{describe_callers()}")
 
     def _on_thread_error(self, error: BaseException) -> None:
         if not self._is_closed:
-            self._count(error)
+            self._count_exception(error)
             self.log_lines.append(describe_exception(error))
 
-    def _count(self, error: BaseException) -> None:
+    def _count_exception(self, error: BaseException) -> None:
         if not self._is_closed:
             exceptions, description = self._run.exceptions, describe_exception(error)
             exceptions[description] = exceptions.pop(description, 0) + 1  # The newest comes last.

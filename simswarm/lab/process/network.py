@@ -1,4 +1,4 @@
-"""Builds TCP and UDP from the lab's messages, which may be lost, repeated and reordered.
+"""Implements simulated TCP and UDP on top of the simulator's unreliable message delivery.
 
 Invariants:
     I1. A connection delivers its bytes in order and at most once. Each has its own timer for
@@ -7,7 +7,7 @@ Invariants:
 
 Source: RFC 9293; the timeouts are those of `worlds/sim/network/streams.py`.
 Simplified: each `send` is one segment, there are no windows, and timeouts stop growing at 3.2 s.
-Not here: the socket API (`sockets.py`).
+The socket API is implemented in `sockets.py`.
 """
 
 from __future__ import annotations
@@ -30,25 +30,28 @@ from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.network.streams import RTO, SYN_TIMEOUT
 
 MAX_RTO = 16 * RTO
-"""Less than the 6 s that the lab's recovery allows for TCP."""
+"""The maximum retransmission timeout. It is below the 6 s that the recovery phase allows for TCP.
+"""
 MAX_RETRIES = 40
 """Retransmissions until a connection times out: about two minutes."""
 CLOSE_DELAY = 30 * MILLISECOND
-"""Time until a killed peer's connections close, in which its last segments can arrive."""
+"""The delay before a killed peer's connections close, so that its last segments can arrive."""
 FREE_PACKETS, MAX_PACKETS = 200, 3000
-"""Packets in a row that take no time, and the number that counts as an endless loop."""
+"""The number of consecutive packets sent without delay, and the number that counts as a flood."""
 Kind = Literal["connect", "accept", "data", "close", "ack", "reset"]
 Repeats = Literal["any", "reordered", "none"]
-"""The old datagrams that are delivered: also duplicates; each one once; none after a newer one."""
+"""The policy for late datagrams: `any` delivers duplicates too, `reordered` delivers each datagram
+once, and `none` drops a datagram that arrives after a newer one.
+"""
 
 
-def host_of(member: str) -> str:
+def get_member_address(member: str) -> str:
     """Return a member's IP address, from a range that no real network uses (RFC 5737)."""
     return f"192.0.2.{member[1:]}"
 
 
 class Segment(Value, frozen=True, tag=1):
-    """A packet of TCP. `source` and `target` are the ids of the ends; segments count from 0."""
+    """A TCP segment. `source` and `target` identify the endpoints; sequence numbers start at 0."""
 
     kind: Kind
     source: int
@@ -61,7 +64,7 @@ class Segment(Value, frozen=True, tag=1):
 
 
 class Datagram(Value, frozen=True, tag=2):
-    """A packet of UDP, numbered within the boot of its sender."""
+    """A UDP datagram, with a sequence number that restarts when its sender reboots."""
 
     boot: int
     number: int
@@ -94,10 +97,10 @@ class Connection:
     """True if no more bytes can be sent."""
     is_closed: bool = False
     error: int = 0
-    """An error number that the program hasn't got yet."""
+    """A pending errno value that hasn't been reported to the program yet, or 0."""
     sent: int = 0
     received: int = 0
-    early: dict[int, Segment] = field(default_factory=dict)
+    out_of_order: dict[int, Segment] = field(default_factory=dict)
     unacknowledged: deque[tuple[Kind, int, bytes]] = field(default_factory=deque)
     retries: int = 0
     keepalive: Duration = 0
@@ -106,12 +109,12 @@ class Connection:
     """True if a read has already returned the end of the stream."""
 
     def is_settled(self) -> bool:
-        """Return True if the peer has acknowledged everything, or nothing more can be sent."""
+        """Return True if all sent data is acknowledged, or the connection can no longer send."""
         return self.is_shut or not self.unacknowledged
 
 
 class Network:
-    """The connections and ports of one boot."""
+    """The simulated TCP and UDP stack of a machine."""
 
     def __init__(
         self,
@@ -121,7 +124,11 @@ class Network:
         is_refusing: Callable[[str], bool],
         repeats: Repeats,
     ) -> None:
-        """`is_refusing` tells if a member's machine can be reached, but its process is dead."""
+        """Create the network stack of a simulated machine.
+
+        The `is_refusing` callback returns True for a peer that is reachable but whose process is
+        dead.
+        """
         self.name, self.members = setup.name, setup.members
         self.listeners: dict[int, deque[Connection]] = {}
         """Port → its connections that the program hasn't accepted yet."""
@@ -129,10 +136,10 @@ class Network:
         self._scheduler, self._emit, self._is_refusing = scheduler, emit, is_refusing
         self._repeats = repeats
         self._random = Random(setup.random.getrandbits(64))
-        self._boot, self._numbers = self._new_id(), count()
+        self._boot, self._numbers = self._generate_connection_id(), count()
         self._connections: dict[int, Connection] = {}
         self._timers: dict[Connection, int] = {}
-        self._owed_acks: dict[Connection, None] = {}
+        self._pending_acks: dict[Connection, None] = {}
         self._seen_connects: set[int] = set()
         self._seen_datagrams: set[tuple[int, int]] = set()
         self._newest_datagrams: dict[int, int] = {}
@@ -140,33 +147,33 @@ class Network:
     # ── called by sockets ────────────────────────────────────────────────────────────────────
 
     def send_datagram(self, source_port: int, peer: str, port: int, data: bytes) -> None:
-        self._scheduler.note_io()
-        self._post(peer, Datagram(self._boot, next(self._numbers), source_port, port, data))
+        self._scheduler.record_io_activity()
+        self._send_packet(peer, Datagram(self._boot, next(self._numbers), source_port, port, data))
 
     def connect(self, port: int, peer: str, peer_port: int) -> Connection:
-        connection = self._add(port, peer, peer_port)
+        connection = self._add_connection(port, peer, peer_port)
         self.send(connection, "connect")
         if self._is_refusing(peer):
             self._set_timer(connection, MILLISECOND)
         return connection
 
-    def pair(self) -> tuple[Connection, Connection]:
-        """Return both ends of a connection within this machine."""
-        one, other = self._add(0, self.name, 0), self._add(0, self.name, 0)
-        one.peer_id, other.peer_id = other.id, one.id
-        one.is_established = other.is_established = True
-        return one, other
+    def create_pair(self) -> tuple[Connection, Connection]:
+        """Create a connected pair of local endpoints, like `socket.socketpair`."""
+        first, second = self._add_connection(0, self.name, 0), self._add_connection(0, self.name, 0)
+        first.peer_id, second.peer_id = second.id, first.id
+        first.is_established = second.is_established = True
+        return first, second
 
     def send(self, connection: Connection, kind: Kind, data: bytes = b"") -> None:
-        """Send a segment, and repeat it until it is acknowledged."""
+        """Send a segment, and retransmit it until it is acknowledged."""
         number, connection.sent = connection.sent, connection.sent + 1
         if not connection.unacknowledged:
             self._set_timer(connection, RTO if connection.is_established else SYN_TIMEOUT)
         connection.unacknowledged.append((kind, number, data))
-        self._transmit(connection, kind, number, data)
+        self._transmit_segment(connection, kind, number, data)
 
-    def shut(self, connection: Connection) -> None:
-        """Tell the peer that no more bytes follow."""
+    def shut_down_sending(self, connection: Connection) -> None:
+        """Close the sending side of a connection."""
         if not connection.is_shut:
             connection.is_shut = True
             self.send(connection, "close")
@@ -174,9 +181,9 @@ class Network:
     def close(self, connection: Connection) -> None:
         connection.is_closed = True
         if connection.is_established and not connection.data:
-            self.shut(connection)
+            self.shut_down_sending(connection)
         else:
-            self._reset(connection)
+            self._reset_connection(connection)
 
     def keep_alive(self, connection: Connection, idle: Duration) -> None:
         connection.keepalive = idle
@@ -191,12 +198,14 @@ class Network:
         return min(self._timers.values(), default=math.inf)
 
     def retransmit(self) -> None:
-        """Handle the connections whose timers have expired."""
-        for connection in [one for one, at in self._timers.items() if at <= self._scheduler.now]:
+        """Process the expired retransmission and keepalive timers of all TCP connections."""
+        for connection in [end for end, at in self._timers.items() if at <= self._scheduler.now]:
             if self._is_refusing(connection.peer):
-                self._drop(connection, 0 if connection.is_established else errno.ECONNREFUSED)
+                self._drop_connection(
+                    connection, 0 if connection.is_established else errno.ECONNREFUSED
+                )
             elif connection.retries >= MAX_RETRIES:
-                self._drop(connection, errno.ETIMEDOUT)
+                self._drop_connection(connection, errno.ETIMEDOUT)
             elif not connection.unacknowledged:
                 self.send(connection, "data")  # a peer that has lost the connection resets it
             else:
@@ -204,12 +213,12 @@ class Network:
                 backoff = min(RTO << connection.retries, MAX_RTO)
                 self._set_timer(connection, backoff if connection.is_established else SYN_TIMEOUT)
                 for segment in list(connection.unacknowledged):
-                    self._transmit(connection, *segment)
+                    self._transmit_segment(connection, *segment)
 
     def acknowledge(self) -> None:
-        """Acknowledge the segments that the program hasn't answered."""
-        for connection in list(self._owed_acks):
-            self._transmit(connection, "ack")
+        """Send the pending ACKs that weren't piggybacked on outgoing data."""
+        for connection in list(self._pending_acks):
+            self._transmit_segment(connection, "ack")
 
     def on_peer_killed(self, peer: str, now: int) -> None:
         for connection in self._connections.values():
@@ -219,24 +228,24 @@ class Network:
     def break_connections(self, peer: str) -> None:
         for connection in list(self._connections.values()):
             if connection.peer == peer:
-                self._drop(connection, errno.ECONNRESET)
+                self._drop_connection(connection, errno.ECONNRESET)
 
     def receive(self, peer: str, packet: Packet) -> None:
         if isinstance(packet, Datagram):
-            if packet.port in self.receivers and self._admit(packet):
-                self._scheduler.note_io()
+            if packet.port in self.receivers and self._accept_datagram(packet):
+                self._scheduler.record_io_activity()
                 self.receivers[packet.port](peer, packet)
         elif packet.kind == "connect" and packet.port in self.listeners:
             self._on_connect(peer, packet)
         elif connection := self._connections.get(packet.target):
             self._on_segment(connection, packet)
         elif packet.kind not in ("reset", "ack"):
-            self._post(peer, Segment("reset", packet.target, packet.source))
+            self._send_packet(peer, Segment("reset", packet.target, packet.source))
 
     # ── the protocol ─────────────────────────────────────────────────────────────────────────
 
-    def _admit(self, datagram: Datagram) -> bool:
-        """Note a datagram, and return False if it is an old one that must not be delivered."""
+    def _accept_datagram(self, datagram: Datagram) -> bool:
+        """Record a datagram, and return True unless it must be dropped as late or duplicate."""
         boot, number = datagram.boot, datagram.number
         if self._repeats == "reordered" and (boot, number) in self._seen_datagrams:
             return False
@@ -249,22 +258,22 @@ class Network:
     def _on_connect(self, peer: str, segment: Segment) -> None:
         if segment.source not in self._seen_connects:
             self._seen_connects.add(segment.source)
-            connection = self._add(segment.port, peer, segment.source_port)
+            connection = self._add_connection(segment.port, peer, segment.source_port)
             connection.peer_id, connection.received = segment.source, 1
             self.send(connection, "accept")
 
     def _on_segment(self, connection: Connection, segment: Segment) -> None:
         if connection.peer_id not in (0, segment.source):
-            return  # the answer to a duplicate of our `connect`
+            return  # the response to a duplicate of our `connect`
         if segment.kind == "reset":
             code = errno.ECONNRESET if connection.is_established else errno.ECONNREFUSED
-            self._drop(connection, 0 if connection.has_ended else code)
+            self._drop_connection(connection, 0 if connection.has_ended else code)
             return
         is_incoming = not connection.is_established and connection.peer_id
         has_no_listener = is_incoming and connection.port not in self.listeners
         is_new_data = segment.data and segment.number >= connection.received
         if has_no_listener or (connection.is_closed and is_new_data):
-            self._reset(connection)
+            self._reset_connection(connection)
             return
         if is_incoming:
             self.listeners[connection.port].append(connection)
@@ -275,53 +284,57 @@ class Network:
             connection.retries = 0
             self._set_timer(connection, RTO if pending else connection.keepalive)
         if segment.kind != "ack":
-            self._deliver(connection, segment)
+            self._deliver_segment(connection, segment)
         if connection.is_closed and connection.has_ended and not pending:
-            self._drop(connection, 0)
+            self._drop_connection(connection, 0)
 
-    def _deliver(self, connection: Connection, segment: Segment) -> None:
-        self._owed_acks[connection] = None
+    def _deliver_segment(self, connection: Connection, segment: Segment) -> None:
+        self._pending_acks[connection] = None
         if segment.number >= connection.received:
-            connection.early[segment.number] = segment
-        while following := connection.early.pop(connection.received, None):
-            self._scheduler.note_io()
+            connection.out_of_order[segment.number] = segment
+        while following := connection.out_of_order.pop(connection.received, None):
+            self._scheduler.record_io_activity()
             connection.received += 1
             connection.data += following.data
             connection.has_ended |= following.kind == "close"
         if connection.peer == self.name:
-            self._transmit(connection, "ack")
+            self._transmit_segment(connection, "ack")
 
-    def _transmit(self, end: Connection, kind: Kind, number: int = 0, data: bytes = b"") -> None:
-        self._owed_acks.pop(end, None)
+    def _transmit_segment(
+        self, end: Connection, kind: Kind, number: int = 0, data: bytes = b""
+    ) -> None:
+        self._pending_acks.pop(end, None)
         ports = end.port, end.peer_port
-        self._post(end.peer, Segment(kind, end.id, end.peer_id, number, end.received, data, *ports))
+        self._send_packet(
+            end.peer, Segment(kind, end.id, end.peer_id, number, end.received, data, *ports)
+        )
 
-    def _post(self, peer: str, packet: Packet) -> None:
+    def _send_packet(self, peer: str, packet: Packet) -> None:
         if peer == self.name:
             self.receive(peer, packet)
         else:
             self._emit(Send(peer, msgspec.msgpack.encode(packet)))
 
-    def _add(self, port: int, peer: str, peer_port: int) -> Connection:
-        connection = Connection(self._new_id(), port, peer, peer_port)
+    def _add_connection(self, port: int, peer: str, peer_port: int) -> Connection:
+        connection = Connection(self._generate_connection_id(), port, peer, peer_port)
         self._connections[connection.id] = connection
         return connection
 
-    def _new_id(self) -> int:
+    def _generate_connection_id(self) -> int:
         return self._random.randrange(1, 1 << 62)
 
-    def _reset(self, connection: Connection) -> None:
+    def _reset_connection(self, connection: Connection) -> None:
         if connection.peer_id and connection.id in self._connections:
-            self._transmit(connection, "reset")
-        self._drop(connection, 0)
+            self._transmit_segment(connection, "reset")
+        self._drop_connection(connection, 0)
 
-    def _drop(self, connection: Connection, error: int) -> None:
+    def _drop_connection(self, connection: Connection, error: int) -> None:
         connection.error, connection.has_ended, connection.is_shut = error, True, True
         self._connections.pop(connection.id, None)
         self._timers.pop(connection, None)
 
     def _set_timer(self, connection: Connection, after: Duration) -> None:
-        """Start a connection's timer; 0 stops it."""
+        """Set a TCP connection's timer to expire after a delay, or cancel it if the delay is 0."""
         if after:
             self._timers[connection] = self._scheduler.now + after
         else:

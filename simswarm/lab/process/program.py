@@ -1,4 +1,4 @@
-"""Defines `lab.Process`, the base class of adapters, and connects an adapter with its machine."""
+"""Defines `lab.Process`, the base class for running an unmodified program in the simulator."""
 
 from __future__ import annotations
 
@@ -18,21 +18,24 @@ from simswarm.hunt.register_commands import Command
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import Defaults
 from simswarm.lab.messages import describe_packet
-from simswarm.lab.process.files import DATA_FOLDER
+from simswarm.lab.process.files import DATA_DIRECTORY
 from simswarm.lab.process.group import MachineGroup
-from simswarm.lab.process.imports import shared_code
+from simswarm.lab.process.imports import find_shared_code
 from simswarm.lab.process.machine import Machine
-from simswarm.lab.process.network import Repeats, host_of
+from simswarm.lab.process.network import Repeats, get_member_address
 from simswarm.lab.tracebacks import describe_exception
-from simswarm.lab.vocabulary import Answer, NotLeader, Request, View
+from simswarm.lab.vocabulary import NotLeader, Request, Response, View
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
 
 
 class Refused(Exception):
-    """The command has had no effect and never will, so its client may send it again.
+    """The exception that `Process.serve` raises if a command had no effect and never will.
 
-    `leader` is the name or address of the member to ask next, if it is known.
+    The client may then safely retry the command.
+
+    Args:
+        leader: The name or address of the member to try next, if it is known.
     """
 
     def __init__(self, leader: object = "") -> None:
@@ -41,53 +44,89 @@ class Refused(Exception):
 
 
 class Process:
-    """An adapter that makes an unmodified Python program a member.
+    """The base class of adapters that run an unmodified Python program as a cluster member.
 
-    Each boot has a new instance, and a new copy of every module that its methods import. Clocks,
-    random numbers, threads, asyncio, sockets and files are simulated. This is no sandbox.
+    Each boot creates a new instance, and reimports every module that its methods import. Clocks,
+    randomness, threads, asyncio, sockets and files are simulated. The program is not sandboxed.
     """
 
     extensions: ClassVar[tuple[str, ...]] = ()
-    """Further packages with C extensions that have no IO, clocks or threads of their own."""
+    """Additional packages whose C extensions are safe to load: they use no I/O, clocks or threads.
+    """
     name: str
-    """The member's name, such as `m1`. It is a host name, too."""
+    """The member's name, such as `m1`, which is also its host name."""
     others: tuple[str, ...]
     """The names of the other members."""
-    folder: str = DATA_FOLDER
-    """A folder on the member's own disk; it is empty at the first boot."""
+    folder: str = DATA_DIRECTORY
+    """The member's data directory on its simulated disk. It is empty at the first boot."""
     __names: tuple[str, ...]
 
     def address(self, port: int) -> str:
-        """Return this member's address as `IP:PORT`."""
-        return f"{host_of(self.__names[0])}:{port}"
+        """Return this member's address as `IP:PORT`.
+
+        Args:
+            port: The port number.
+        """
+        return f"{get_member_address(self.__names[0])}:{port}"
 
     def peers(self, port: int) -> list[str]:
-        """Return the addresses of the other members as `IP:PORT`."""
-        return [f"{host_of(name)}:{port}" for name in self.__names[1:]]
+        """Return the addresses of the other members as `IP:PORT`.
+
+        Args:
+            port: The port number on which they listen.
+        """
+        return [f"{get_member_address(name)}:{port}" for name in self.__names[1:]]
 
     def main(self) -> Awaitable[None] | None:
-        """Import and start the program. It may return or run for ever, and may be `async`."""
+        """Import and start the program. This method may run forever, and may be `async`.
+
+        Returns:
+            None, or an awaitable that the lab runs in an event loop.
+        """
 
     def serve(self, command: Command) -> Any:
-        """Execute a client's command in a new thread, or in a new task if this is `async`.
+        """Execute a client's command in a new thread, or in a new task if this method is `async`.
 
-        Return the text or None for a read, and True or False for a compare-and-set. After an
-        exception other than `Refused`, the client doesn't know if the command has taken effect.
+        Args:
+            command: The command to execute.
+
+        Returns:
+            A string or None for a read, and a boolean for a compare-and-set. For other operations,
+            the result is ignored.
+
+        Raises:
+            Refused: The command had no effect and never will. After any other exception, the
+                command's outcome is unknown to the client.
         """
 
     def view(self) -> View | None:
-        """Return the state of the member's Raft for more checks; None while it isn't known."""
+        """Return the member's Raft state for the safety checks, or None while it is unavailable."""
         return None
 
     def describe(self, data: bytes) -> str:
-        """Put the bytes of one `send` into words, for reports."""
+        """Format a message for reports.
+
+        Args:
+            data: The bytes of one `send` call.
+
+        Returns:
+            A human-readable description.
+        """
         return describe_packet(data)
 
     lab_defaults: ClassVar[Defaults] = Defaults(Assumes(), Clients((READ, WRITE), repeat=False))
 
     @classmethod
     def lab_group(cls, world: World, plan: Plan) -> MachineGroup:
-        """Return the machines of one run; only the lab calls this."""
+        """Return the simulated machines of one run. This method is internal to the lab.
+
+        Args:
+            world: The simulation.
+            plan: The plan of the run.
+
+        Raises:
+            InvalidSpec: The subclass doesn't override `serve`.
+        """
         if cls.serve is Process.serve:
             raise InvalidSpec(f"lab: {cls.__name__} needs a method serve(self, command)")
 
@@ -98,17 +137,19 @@ class Process:
             return adapter
 
         repeats: Repeats = "any" if plan.transport == "datagram" else "none"
-        shared = shared_code(cls, cls.extensions)
-        return MachineGroup(world, lambda one: _AdaptedProgram(create(one), one), shared, repeats)
+        shared = find_shared_code(cls, cls.extensions)
+        return MachineGroup(
+            world, lambda machine: _AdaptedProgram(create(machine), machine), shared, repeats
+        )
 
 
 class _AdaptedProgram:
-    """One boot of an adapter."""
+    """Connects an instance of a `Process` subclass to its simulated machine."""
 
     def __init__(self, adapter: Process, machine: Machine) -> None:
         self._adapter, self._machine = adapter, machine
         self._is_async = iscoroutinefunction(adapter.serve)
-        self._has_answered = False
+        self._has_responded = False
         self.has_view = type(adapter).view not in (Process.view, None)
 
     def main(self) -> None:
@@ -119,57 +160,59 @@ class _AdaptedProgram:
             _ensure_event_loop().run_forever()
         elif self._is_async:
             time.sleep(0.001)  # a thread that `main` has started may be about to run a loop
-            if self._machine.threads.running_loop() is None:
+            if self._machine.threads.get_running_loop() is None:
                 _ensure_event_loop().run_forever()
 
     def serve(self, request: Request) -> None:
         if not self._is_async:
             with self._handle_errors(request):
-                self._answer(request, self._adapter.serve(request.command))
-        elif loop := self._machine.threads.running_loop():
+                self._respond(request, self._adapter.serve(request.command))
+        elif loop := self._machine.threads.get_running_loop():
             loop.call_soon_threadsafe(partial(loop.create_task, self._serve_async(request)))
         else:
-            self._refuse(request, "")
+            self._refuse_request(request, "")
 
     async def _serve_async(self, request: Request) -> None:
         with self._handle_errors(request):
-            self._answer(request, await self._adapter.serve(request.command))
+            self._respond(request, await self._adapter.serve(request.command))
 
     @contextmanager
     def _handle_errors(self, request: Request) -> Iterator[None]:
         try:
             yield
         except Refused as refusal:
-            self._refuse(request, refusal.leader)
+            self._refuse_request(request, refusal.leader)
         except Exception as error:
-            self._machine.note_failed_request(f"raised {describe_exception(error):.300}")
+            self._machine.record_failed_request(f"raised {describe_exception(error):.300}")
             raise
 
-    def _answer(self, request: Request, output: Any) -> None:
+    def _respond(self, request: Request, output: Any) -> None:
         op = request.command.op
         if op not in (READ, CAS):
             output = None
         elif type(output) not in (str, bool, type(None)):
-            expected = "a text or None" if op == READ else "True or False"
-            self._machine.fail("answers", f"a {op} is answered by {expected}, not {output!r:.200}")
-        self._has_answered = True
-        self._machine.emit(Answer(request.id, output))
+            expected = "a string or None" if op == READ else "True or False"
+            self._machine.fail("answers", f"a {op} must return {expected}, not {output!r:.200}")
+        self._has_responded = True
+        self._machine.emit(Response(request.id, output))
 
-    def _refuse(self, request: Request, leader: object) -> None:
+    def _refuse_request(self, request: Request, leader: object) -> None:
         host = str(leader[0] if isinstance(leader, tuple) else leader).partition(":")[0]
-        names = (name for name in self._machine.setup.members if host in (name, host_of(name)))
+        names = (
+            name for name in self._machine.setup.members if host in (name, get_member_address(name))
+        )
         self._machine.emit(NotLeader(request.id, next(names, "")))
 
     def view(self) -> View | None:
         try:
             view = self._adapter.view()
         except AttributeError:
-            if not self._has_answered:
+            if not self._has_responded:
                 return None  # `main` hasn't set this attribute yet
             raise
         if not isinstance(view, View):
             return view
-        return view._replace(log=[_comparable(entry) for entry in view.log])
+        return view._replace(log=[_log_entry_to_plain_data(entry) for entry in view.log])
 
     def describe(self, data: bytes) -> str:
         return self._adapter.describe(data)
@@ -184,11 +227,13 @@ def _ensure_event_loop() -> asyncio.AbstractEventLoop:
         return asyncio.get_event_loop()
 
 
-def _comparable(item: Any) -> Any:
-    """Return a part of a log as plain data. Each boot has its own classes, whose instances equal
-    none of another boot."""
+def _log_entry_to_plain_data(item: Any) -> Any:
+    """Convert a log entry to plain data that can be compared across members.
+
+    Each boot reimports the program's classes, so instances from different boots are never equal.
+    """
     if type(item) in (int, str, bytes, float, bool, type(None)):
         return item
     if isinstance(item, tuple | list):
-        return tuple([_comparable(part) for part in item])
+        return tuple([_log_entry_to_plain_data(part) for part in item])
     return msgspec.json.encode(item, enc_hook=vars, order="sorted")

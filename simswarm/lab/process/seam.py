@@ -1,12 +1,12 @@
-"""Redirects the standard library to the simulated machine that is taking a step.
+"""Patches the standard library so that its calls go to the simulated machine that is running.
 
 During a run, each function that a machine's `calls` name is replaced by a switch, also in modules
 that have imported it by name. The switch calls the original for the lab and for other real threads.
 
 Invariants:
-    I1. When a run ends, in whatever way, every name is as it was.
+    I1. When a run ends, in whatever way, every patched name is restored.
     I2. The exception of a signal's handler, such as Ctrl-C, ends the program's step. It is raised
-        in the lab, when no name is half replaced.
+        in the lab, when no patch is partly applied.
 """
 
 from __future__ import annotations
@@ -25,26 +25,26 @@ from typing import Any
 from simswarm.lab.process.scheduler import Calls, Scheduler
 
 Variable = tuple[object, str, object]
-"""A module or another object, the name of an attribute, and a value for it."""
+"""A variable to patch, as a tuple of its owner (such as a module), its name and a value."""
 _INHERITED = object()
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM, signal.SIGVTALRM)
 _UNTOUCHED = ("simswarm", "importlib", "_frozen_importlib", "_frozen_importlib_external")
-"""Packages in which imported names keep their originals."""
+"""Packages in which names imported from the standard library are not patched."""
 _BINDING_EARLY = ("glob", "sched", "tempfile", "multiprocessing.connection")
 """Modules whose classes have system calls as static methods, or as defaults of arguments."""
 
 
-class _Active(threading.local):
+class _ActiveStdlibReplacements(threading.local):
     calls: Calls | None = None
 
 
 # A process has one standard library, so this state can't belong to a run.
-_active = _Active()
-_one_run = threading.Lock()
+_active = _ActiveStdlibReplacements()
+_run_lock = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
-class _Switch:
+class _CallDispatcher:
     name: str
     real: Any
 
@@ -53,30 +53,35 @@ class _Switch:
         return (self.real if calls is None else calls[self.name])(*args, **kwargs)
 
 
-def _replacement(name: str, owner: object, real: Any, simulated: Any) -> Any:
-    """Return the object that stands for a function, method or class during a run."""
-    call = _Switch(name, real).call  # like a built-in function, it is no method in a class
+def _build_replacement(name: str, owner: object, real: Any, simulated: Any) -> Any:
+    """Return the object that replaces a standard library function, method or class during a run."""
+    call = _CallDispatcher(name, real).call  # like a built-in function, it doesn't bind as a method
     if isinstance(owner, type):
         is_method = isinstance(real, FunctionType | WrapperDescriptorType)
         return (lambda *args, **kwargs: call(*args, **kwargs)) if is_method else call
     if not isinstance(real, type):
         return call
     base = simulated.func if isinstance(simulated, partial) else simulated
-    return _class_switch(name, real, base if isinstance(base, type) else _Refused)
+    return _build_dispatching_class(
+        name, real, base if isinstance(base, type) else _UnsupportedClassPlaceholder
+    )
 
 
-class _Refused:
-    """The base of a class whose replacement is a function that ends the run."""
+class _UnsupportedClassPlaceholder:
+    """The base class of placeholders for unsupported classes.
+
+    Instantiating a placeholder aborts the run.
+    """
 
 
-def _class_switch(name: str, real: type, base: Any) -> type:
-    """Return a class that can be called, extended and used in `isinstance` like the real one."""
+def _build_dispatching_class(name: str, real: type, base: Any) -> type:
+    """Build a proxy for a standard library class that supports subclassing and `isinstance`."""
 
     class Meta(ABCMeta):
         def __call__(cls, *args: Any, **kwargs: Any) -> Any:
             if _active.calls is None:
                 return real(*args, **kwargs)
-            if base is _Refused:
+            if base is _UnsupportedClassPlaceholder:
                 return _active.calls[name]()
             return super().__call__(*args, **kwargs)
 
@@ -89,29 +94,29 @@ def _class_switch(name: str, real: type, base: Any) -> type:
             return any(parent in other.__mro__ for parent in parents)
 
     def initialize(self: object, *args: Any, **kwargs: Any) -> None:
-        """Pass the machine's own first arguments to the simulated class."""
+        """Call the simulated class's constructor, prepending the machine's bound arguments."""
         assert _active.calls is not None
         base.__init__(self, *getattr(_active.calls[name], "args", ()), *args, **kwargs)
 
     attributes: dict[str, Any] = {"__module__": real.__module__}
-    if base is _Refused:
+    if base is _UnsupportedClassPlaceholder:
         # subclasses of the real class call its `__init__` by this name
-        attributes["__init__"] = _Switch(name, vars(real)["__init__"]).call
+        attributes["__init__"] = _CallDispatcher(name, vars(real)["__init__"]).call
     elif base.__init__ is not object.__init__:
         attributes["__init__"] = initialize
     switch = Meta(real.__name__, (base,), attributes)
     return switch
 
 
-def _exchange(variables: list[Variable]) -> None:
-    """Set the variables, and keep their former values in their place."""
+def _swap_variables(variables: list[Variable]) -> None:
+    """Set each variable to its listed value, and store its previous value in the list."""
     for position, (owner, name, value) in enumerate(variables):
         variables[position] = owner, name, getattr(owner, name)
         setattr(owner, name, value)
 
 
-class Seam:
-    """The changes of the standard library during one run."""
+class StdlibPatcher:
+    """The set of patches applied to the standard library during one run."""
 
     def __init__(self) -> None:
         self._calls: Calls = {}
@@ -125,57 +130,57 @@ class Seam:
 
     @contextmanager
     def run(self) -> Iterator[None]:
-        """Allow `enter` in this block, and restore the standard library after it."""
+        """Return a context manager that undoes all standard library patches on exit."""
         is_main = threading.current_thread() is threading.main_thread()
         handlers = {number: signal.getsignal(number) for number in _SIGNALS if is_main}
-        with _one_run:
+        with _run_lock:
             try:
                 for number, handler in handlers.items():
                     if callable(handler):
                         signal.signal(number, partial(self._on_signal, handler))
                 yield
             finally:
-                self._restore()
+                self._undo_patches()
                 for number, handler in handlers.items():
                     if callable(handler):
                         signal.signal(number, handler)
                 self.raise_interrupt()
 
     def raise_interrupt(self) -> None:
-        """Raise the exception of a signal that has arrived."""
+        """Re-raise the deferred exception of a signal handler, if there is one."""
         if self._interrupt is not None:
             interrupt, self._interrupt = self._interrupt, None
             raise interrupt
 
-    def originals(self) -> dict[int, object]:
-        """Return the replaced functions and classes, by the ids of their replacements."""
+    def get_originals(self) -> dict[int, object]:
+        """Map the `id()` of each replacement to the original function or class."""
         return {id(replacement): original for _, _, original, replacement in self._changes}
 
     def enter(self, calls: Calls, variables: list[Variable], scheduler: Scheduler) -> None:
-        """Give the standard library to a machine."""
+        """Redirect standard library calls to a machine, and install its global variables."""
         if not self._calls:
             self._calls = calls
-            self._replace()
-        _exchange(variables)
+            self._apply_patches()
+        _swap_variables(variables)
         _active.calls, self._variables, self._scheduler = calls, variables, scheduler
 
     def leave(self) -> None:
-        """Take the standard library back from the machine."""
+        """Stop redirecting standard library calls, and restore the lab's global variables."""
         _active.calls = self._scheduler = None
-        _exchange(self._variables)
+        _swap_variables(self._variables)
 
     @contextmanager
-    def lifted(self) -> Iterator[None]:
-        """Use the real standard library within a step, to import a module that outlives the run."""
+    def unpatched(self) -> Iterator[None]:
+        """Temporarily restore the real standard library, in order to import a shared module."""
         calls, scheduler = _active.calls, self._scheduler
         assert calls is not None
         assert scheduler is not None
         self.leave()
-        self._restore()
+        self._undo_patches()
         try:
             yield
         finally:
-            self._replace()
+            self._apply_patches()
             self.enter(calls, self._variables, scheduler)
 
     def _on_signal(self, handler: Callable[..., object], number: int, frame: object) -> None:
@@ -190,9 +195,11 @@ class Seam:
         if calls and self._scheduler and self._scheduler.is_in_thread:
             self._scheduler.abort(self._interrupt)
 
-    def _replace(self) -> None:
+    def _apply_patches(self) -> None:
         new = {
-            name: one for name, one in sys.modules.copy().items() if name not in self._known_modules
+            name: module
+            for name, module in sys.modules.copy().items()
+            if name not in self._known_modules
         }
         self._known_modules.update(new)
         for name, simulated in self._calls.items():
@@ -202,20 +209,20 @@ class Seam:
                 continue
             owner = reduce(getattr, classes, new[module])
             if (real := getattr(owner, attribute, None)) is not None:
-                replacement = _replacement(name, owner, real, simulated)
+                replacement = _build_replacement(name, owner, real, simulated)
                 original = vars(owner).get(attribute, _INHERITED)
                 self._changes.append((owner, attribute, original, replacement))
                 if not classes:
                     self._by_original[id(real)] = replacement
-        for name, one in new.items():
-            if type(one) is ModuleType and name.partition(".")[0] not in _UNTOUCHED:
-                self._add_imported_names(one)
+        for name, loaded_module in new.items():
+            if type(loaded_module) is ModuleType and name.partition(".")[0] not in _UNTOUCHED:
+                self._collect_imported_name_patches(loaded_module)
             if name in _BINDING_EARLY:
-                self._add_bound_calls(one)
+                self._collect_method_patches(loaded_module)
         for target, attribute, _, replacement in self._changes:
             setattr(target, attribute, replacement)
 
-    def _add_imported_names(self, module: ModuleType) -> None:
+    def _collect_imported_name_patches(self, module: ModuleType) -> None:
         names, replacements = vars(module), self._by_original
         is_python = "__builtins__" in names
         if is_python and not replacements.keys().isdisjoint(map(id, names.values())):
@@ -223,7 +230,7 @@ class Seam:
                 if id(value) in replacements:
                     self._changes.append((module, name, value, replacements[id(value)]))
 
-    def _add_bound_calls(self, module: ModuleType) -> None:
+    def _collect_method_patches(self, module: ModuleType) -> None:
         replacements = self._by_original
         for owner in (value for value in vars(module).values() if isinstance(value, type)):
             for name, method in vars(owner).items():
@@ -233,7 +240,7 @@ class Seam:
                     new = tuple(replacements.get(id(value), value) for value in old)
                     self._changes.append((method, "__defaults__", old, new))
 
-    def _restore(self) -> None:
+    def _undo_patches(self) -> None:
         for owner, name, original, _ in self._changes:
             if original is _INHERITED:
                 delattr(owner, name)

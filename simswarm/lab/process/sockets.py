@@ -1,6 +1,6 @@
-"""Simulates the module `socket`: TCP and UDP over IPv4, and the names of the members.
+"""Simulates Python's `socket` module: TCP and UDP over IPv4, and host name resolution.
 
-Not here: the protocols (`network.py`).
+The protocols are implemented in `network.py`.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from socket import AF_INET, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET
 from socket import socket as real_socket
 from typing import Any, Self
 
-from simswarm.lab.process.descriptors import Descriptor, Descriptors, os_error
+from simswarm.lab.process.descriptors import Descriptor, Descriptors, make_os_error
 from simswarm.lab.process.network import (
     FREE_PACKETS,
     MAX_PACKETS,
     Connection,
     Datagram,
     Network,
-    host_of,
+    get_member_address,
 )
 from simswarm.lab.process.scheduler import Calls
 from simswarm.swarm.base.time import SECOND
@@ -40,23 +40,27 @@ KEEPALIVE_SECONDS = 7200
 
 
 class Sockets:
-    """The state that the sockets of one boot share."""
+    """A machine's simulated `socket` module: name resolution, and state shared by its sockets."""
 
     def __init__(self, network: Network, descriptors: Descriptors) -> None:
         self.network, self.descriptors = network, descriptors
         self.default_timeout: float | None = None
         self.ephemeral_ports = cycle(range(32768, 61000))
-        self._members = {host_of(name): name for name in network.members}
+        self._members = {get_member_address(name): name for name in network.members}
 
-    def calls(self) -> Calls:
-        """Return the replacements for the standard library."""
+    def build_replacements(self) -> Calls:
+        """Return the simulated replacements for `socket` functions, keyed by function name."""
         return {
             "socket:socket": partial(Socket, self),
-            "socket:socketpair": self._pair,
+            "socket:socketpair": self._socketpair,
             "socket:gethostname": lambda: self.network.name,
             "socket:gethostbyname": self.resolve,
             "socket:gethostbyname_ex": lambda host: (host, [], [self.resolve(host)]),
-            "socket:gethostbyaddr": lambda host: (self.member_at(host), [], [self.resolve(host)]),
+            "socket:gethostbyaddr": lambda host: (
+                self.resolve_member(host),
+                [],
+                [self.resolve(host)],
+            ),
             "socket:getaddrinfo": self._getaddrinfo,
             "socket:getnameinfo": lambda address, flags: (address[0], str(address[1])),
             "socket:getdefaulttimeout": lambda: self.default_timeout,
@@ -69,14 +73,14 @@ class Sockets:
         if name in self._members:
             return name
         if name in self.network.members:
-            return host_of(name)
+            return get_member_address(name)
         aliases = {"localhost": LOOPBACK, "<broadcast>": "255.255.255.255"}
         with suppress(ValueError):
             return str(IPv4Address(aliases.get(name, name)))
-        raise socket.gaierror(socket.EAI_NONAME, f"{name} is not a member in the lab")
+        raise socket.gaierror(socket.EAI_NONAME, f"{name} is not a member of the simulated cluster")
 
-    def member_at(self, host: str) -> str:
-        """Return the member that has this name or address."""
+    def resolve_member(self, host: str) -> str:
+        """Return the cluster member with the given host name or IP address."""
         address = self.resolve(host)
         if address == ANY_HOST or address.startswith("127."):
             return self.network.name
@@ -84,33 +88,35 @@ class Sockets:
             return self._members[address]
         if address.endswith(".255") or IPv4Address(address).is_multicast:
             self.descriptors.scheduler.refuse("broadcast or multicast")
-        raise OSError(errno.ENETUNREACH, f"{host} is not a member in the lab")
+        raise OSError(errno.ENETUNREACH, f"{host} is not a member of the simulated cluster")
 
-    def adopt(self, connection: Connection, family: int = AF_INET) -> Socket:
-        """Return a socket for an established connection."""
+    def wrap_connection(self, connection: Connection, family: int = AF_INET) -> Socket:
+        """Wrap an established connection in a new socket object."""
         endpoint = _Endpoint(self, family, SOCK_STREAM)
         endpoint.connection = connection
-        endpoint.address = host_of(self.network.name), connection.port
-        endpoint.peer = host_of(connection.peer), connection.peer_port
+        endpoint.address = get_member_address(self.network.name), connection.port
+        endpoint.peer = get_member_address(connection.peer), connection.peer_port
         return Socket(self, fileno=self.descriptors.add(endpoint))
 
-    def _pair(self, family: int = socket.AF_UNIX, type: int = SOCK_STREAM, proto: int = 0) -> Any:
+    def _socketpair(
+        self, family: int = socket.AF_UNIX, type: int = SOCK_STREAM, proto: int = 0
+    ) -> Any:
         if type != SOCK_STREAM:
-            self.descriptors.scheduler.refuse("a socketpair of datagrams")
-        return tuple(self.adopt(end, family) for end in self.network.pair())
+            self.descriptors.scheduler.refuse("a datagram socketpair")
+        return tuple(self.wrap_connection(end, family) for end in self.network.create_pair())
 
     def _getaddrinfo(
         self, host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
     ) -> list[Any]:
         if family not in (socket.AF_UNSPEC, AF_INET):
-            raise socket.gaierror(socket.EAI_FAMILY, "members in the lab have only IPv4")
+            raise socket.gaierror(socket.EAI_FAMILY, "the simulated network supports only IPv4")
         address = self.resolve(host), int(port or 0)
         kinds = (SOCK_STREAM, socket.IPPROTO_TCP), (SOCK_DGRAM, socket.IPPROTO_UDP)
         return [(AF_INET, kind, number, "", address) for kind, number in kinds if type in (0, kind)]
 
 
 class _Endpoint(Descriptor):
-    """A socket as the kernel has it; several descriptors may stand for it."""
+    """The kernel's side of a socket, which several file descriptors may refer to."""
 
     kind = stat.S_IFSOCK
 
@@ -129,7 +135,7 @@ class _Endpoint(Descriptor):
         port = port or next(self._sockets.ephemeral_ports)
         used = self._network.receivers if self.type == SOCK_DGRAM else self._network.listeners
         if port in used:
-            raise os_error(errno.EADDRINUSE)
+            raise make_os_error(errno.EADDRINUSE)
         self.address = host, port
         if self.type == SOCK_DGRAM:
             self._network.receivers[port] = self._on_datagram
@@ -137,12 +143,12 @@ class _Endpoint(Descriptor):
     def port(self) -> int:
         """Return the socket's port, after binding it to a free one if it has none."""
         if not self.address[1]:
-            self.bind(host_of(self._network.name), 0)
+            self.bind(get_member_address(self._network.name), 0)
         return self.address[1]
 
     def _on_datagram(self, peer: str, datagram: Datagram) -> None:
         if self.peer is None or self.peer[1] == datagram.source_port:
-            self.datagrams.append((datagram.data, (host_of(peer), datagram.source_port)))
+            self.datagrams.append((datagram.data, (get_member_address(peer), datagram.source_port)))
 
     def events(self) -> int:
         if connection := self.connection:
@@ -154,7 +160,7 @@ class _Endpoint(Descriptor):
             return POLLIN if self.backlog else 0
         return POLLOUT | (POLLIN if self.datagrams or self.type == SOCK_STREAM else 0)
 
-    def take_error(self) -> int:
+    def pop_pending_error(self) -> int:
         if self.connection is None:
             return 0
         error, self.connection.error = self.connection.error, 0
@@ -171,10 +177,10 @@ class _Endpoint(Descriptor):
             data, source = self.datagrams[0] if peeks else self.datagrams.popleft()
             return data[:size], source
         if self.connection is None:
-            raise os_error(errno.ENOTCONN)
+            raise make_os_error(errno.ENOTCONN)
         data = bytes(self.connection.data[:size])
         if not data and self.connection.error:
-            raise os_error(self.take_error())
+            raise make_os_error(self.pop_pending_error())
         if not data:
             # A loop that ignores the end of the stream and keeps sending ends only by the peer's
             # reset, which needs time to arrive.
@@ -187,30 +193,30 @@ class _Endpoint(Descriptor):
 
     def write(self, data: bytes) -> None:
         connection, scheduler = self.connection, self._sockets.descriptors.scheduler
-        scheduler.spin()
+        scheduler.detect_busy_loop()
         if data and connection and connection.is_established and not connection.is_shut:
-            self._pace()
+            self._throttle_sender()
         if self.type == SOCK_DGRAM:
             self.send_datagram(data, self.peer)
         elif connection is None or connection.is_shut:
-            raise os_error(self.take_error() or errno.EPIPE)
+            raise make_os_error(self.pop_pending_error() or errno.EPIPE)
         elif not connection.is_established:
-            raise os_error(errno.EAGAIN)
+            raise make_os_error(errno.EAGAIN)
         elif data:
-            scheduler.note_io()
+            scheduler.record_io_activity()
             self._network.send(connection, "data", data)
 
     def send_datagram(self, data: bytes, target: Address | None) -> None:
         if target is None:
-            raise os_error(errno.EDESTADDRREQ)
+            raise make_os_error(errno.EDESTADDRREQ)
         if len(data) > MAX_DATAGRAM:
-            raise os_error(errno.EMSGSIZE)
-        member = self._sockets.member_at(target[0])
-        self._pace()
+            raise make_os_error(errno.EMSGSIZE)
+        member = self._sockets.resolve_member(target[0])
+        self._throttle_sender()
         self._network.send_datagram(self.port(), member, target[1], data)
 
-    def _pace(self) -> None:
-        """Pause a thread that keeps sending, or no response or reset could ever end its loop."""
+    def _throttle_sender(self) -> None:
+        """Pause a thread that sends continuously, so that responses and resets can reach it."""
         if self.family != AF_INET:  # asyncio wakes its loop through a socketpair.
             return
         scheduler, connection = self._sockets.descriptors.scheduler, self.connection
@@ -222,7 +228,7 @@ class _Endpoint(Descriptor):
             )
             if not connection.is_settled():
                 thread.sends = 0
-                raise TimeoutError("timed out") if self.timeout else os_error(errno.EAGAIN)
+                raise TimeoutError("timed out") if self.timeout else make_os_error(errno.EAGAIN)
         if thread.sends >= FREE_PACKETS and thread.sends % SENDS_PER_PAUSE == 0:
             scheduler.pause()
         thread.sends = 0 if connection and connection.is_shut else thread.sends + 1
@@ -238,7 +244,7 @@ class _Endpoint(Descriptor):
 
 
 class Socket:
-    """A `socket.socket`."""
+    """A simulated `socket.socket`."""
 
     _fileno = -1
     makefile = real_socket.makefile
@@ -257,7 +263,7 @@ class Socket:
         if fileno is None:
             kind = type & ~(socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
             if family == socket.AF_INET6:
-                raise os_error(errno.EAFNOSUPPORT)
+                raise make_os_error(errno.EAFNOSUPPORT)
             if family != AF_INET or kind not in (SOCK_STREAM, SOCK_DGRAM):
                 self._scheduler.refuse("a socket other than TCP or UDP")
             fileno = self._descriptors.add(_Endpoint(sockets, family, kind))
@@ -270,7 +276,7 @@ class Socket:
     def _endpoint(self) -> _Endpoint:
         endpoint = self._descriptors[self._fileno]
         if not isinstance(endpoint, _Endpoint):
-            raise os_error(errno.ENOTSOCK)
+            raise make_os_error(errno.ENOTSOCK)
         return endpoint
 
     def __hash__(self) -> int:
@@ -305,14 +311,14 @@ class Socket:
         if (level, option) == (SOL_SOCKET, socket.SO_RCVTIMEO):
             self._scheduler.refuse("SO_RCVTIMEO", "use settimeout")
         self._endpoint.options[level, option] = value
-        self._keep_alive()
+        self._apply_keepalive_options()
 
     def getsockopt(self, level: int, option: int) -> Any:
         if (level, option) == (SOL_SOCKET, socket.SO_ERROR):
-            return self._endpoint.take_error()
+            return self._endpoint.pop_pending_error()
         return self._endpoint.options.get((level, option), 0)
 
-    def _keep_alive(self) -> None:
+    def _apply_keepalive_options(self) -> None:
         connection = self._endpoint.connection
         if connection and self.getsockopt(SOL_SOCKET, socket.SO_KEEPALIVE):
             idle = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) or KEEPALIVE_SECONDS
@@ -324,16 +330,16 @@ class Socket:
     def getpeername(self) -> Address:
         peer, connection = self._endpoint.peer, self._endpoint.connection
         if peer is None or (connection and not connection.is_established):
-            raise os_error(errno.ENOTCONN)
+            raise make_os_error(errno.ENOTCONN)
         return peer
 
     # ── connections ──────────────────────────────────────────────────────────────────────────
 
     def bind(self, address: Address) -> None:
         host, port = address
-        if self._sockets.member_at(host) != self._sockets.network.name:
-            raise os_error(errno.EADDRNOTAVAIL)
-        self._endpoint.bind(self._sockets.resolve(host), _valid_port(port))
+        if self._sockets.resolve_member(host) != self._sockets.network.name:
+            raise make_os_error(errno.EADDRNOTAVAIL)
+        self._endpoint.bind(self._sockets.resolve(host), _validate_port(port))
 
     def listen(self, backlog: int = 0) -> None:
         endpoint = self._endpoint
@@ -343,29 +349,32 @@ class Socket:
         endpoint = self._endpoint
         self._descriptors.wait_readable(endpoint, endpoint.timeout)
         if endpoint.backlog is None:
-            raise os_error(errno.EINVAL)
-        accepted = self._sockets.adopt(endpoint.backlog.popleft())
+            raise make_os_error(errno.EINVAL)
+        accepted = self._sockets.wrap_connection(endpoint.backlog.popleft())
         for (level, option), value in endpoint.options.items():
             accepted.setsockopt(level, option, value)
         return accepted, accepted.getpeername()
 
     def connect(self, address: Address) -> None:
         endpoint, (host, port) = self._endpoint, address
-        self._scheduler.spin()
+        self._scheduler.detect_busy_loop()
         if (old := endpoint.connection) and (old.is_established or not old.has_ended):
-            raise os_error(errno.EISCONN if old.is_established else errno.EALREADY)
-        endpoint.peer, own_port = (self._sockets.resolve(host), _valid_port(port)), endpoint.port()
+            raise make_os_error(errno.EISCONN if old.is_established else errno.EALREADY)
+        endpoint.peer, own_port = (
+            (self._sockets.resolve(host), _validate_port(port)),
+            endpoint.port(),
+        )
         if self.type == SOCK_DGRAM:
             return
-        member = self._sockets.member_at(host)
+        member = self._sockets.resolve_member(host)
         endpoint.connection = self._sockets.network.connect(own_port, member, port)
-        self._keep_alive()
+        self._apply_keepalive_options()
         if endpoint.timeout == 0:
-            raise os_error(errno.EINPROGRESS)
+            raise make_os_error(errno.EINPROGRESS)
         if not self._scheduler.wait(endpoint.events, endpoint.timeout):
             raise TimeoutError("timed out")
-        if error := endpoint.take_error():
-            raise os_error(error)
+        if error := endpoint.pop_pending_error():
+            raise make_os_error(error)
 
     def connect_ex(self, address: Address) -> int:
         try:
@@ -381,9 +390,9 @@ class Socket:
             return
         connection = self._endpoint.connection
         if connection is None or not connection.is_established:
-            raise os_error(errno.ENOTCONN)
+            raise make_os_error(errno.ENOTCONN)
         if how != socket.SHUT_RD:
-            self._sockets.network.shut(connection)
+            self._sockets.network.shut_down_sending(connection)
         if how != socket.SHUT_WR:
             connection.has_ended = True
 
@@ -402,7 +411,7 @@ class Socket:
         if self.type == SOCK_STREAM:
             return self.send(data)
         host, port = flags_and_address[-1]
-        self._endpoint.send_datagram(bytes(memoryview(data)), (host, _valid_port(port)))
+        self._endpoint.send_datagram(bytes(memoryview(data)), (host, _validate_port(port)))
         return len(data)
 
     def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, Address | None]:
@@ -416,7 +425,7 @@ class Socket:
         peeks = bool(flags & int(socket.MSG_PEEK))
         data, source = endpoint.receive(size, peeks=peeks)
         if data and not peeks:
-            self._scheduler.note_io()
+            self._scheduler.record_io_activity()
         return data, source
 
     def recv(self, size: int, flags: int = 0) -> bytes:
@@ -445,7 +454,7 @@ class Socket:
             self._descriptors.close(self.detach())
 
     def _decref_socketios(self) -> None:
-        """Note that a file of `makefile` was closed."""
+        """Record that a file object from `makefile` was closed."""
         self._io_refs -= 1
         if self._closed:
             self.close()
@@ -461,7 +470,7 @@ class Socket:
             self.close()
 
 
-def _valid_port(port: object) -> int:
+def _validate_port(port: object) -> int:
     if not isinstance(port, int):
-        raise TypeError(f"a port is an integer, not {port!r}")
+        raise TypeError(f"a port must be an integer, not {port!r}")
     return port

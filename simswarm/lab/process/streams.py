@@ -1,4 +1,4 @@
-"""Simulates `open` and `mmap`. The buffers are Python's own, so a crash loses what is in them."""
+"""Simulates `open` and `mmap`. Buffering is Python's own, so a crash loses unflushed data."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import stat
 from functools import partial
 from typing import Any, Self
 
-from simswarm.lab.process.descriptors import os_error
+from simswarm.lab.process.descriptors import make_os_error
 from simswarm.lab.process.files import Files, OpenFile
 from simswarm.lab.process.scheduler import Calls
 
@@ -23,8 +23,8 @@ _FLAGS = {
 }
 
 
-def stream_calls(files: Files) -> Calls:
-    """Return the replacements for the standard library."""
+def build_stream_replacements(files: Files) -> Calls:
+    """Return the simulated replacements for `open` and `mmap`, keyed by function name."""
     return {
         "builtins:open": partial(open_stream, files),
         "io:open": partial(open_stream, files),
@@ -62,7 +62,7 @@ def open_stream(
 
 
 class RawFile(io.RawIOBase):
-    """An `io.FileIO`."""
+    """A simulated `io.FileIO`."""
 
     closefd = False
 
@@ -73,14 +73,15 @@ class RawFile(io.RawIOBase):
         if kind not in _FLAGS:
             raise ValueError(f"invalid mode: {mode!r}")
         self._files, self._descriptors = files, files.descriptors
-        self._access = os.O_RDWR if "+" in mode else os.O_RDONLY if kind == "r" else os.O_WRONLY
+        one_way_access = os.O_RDONLY if kind == "r" else os.O_WRONLY
+        self._access = os.O_RDWR if "+" in mode else one_way_access
         self.name, self.mode = file if isinstance(file, int) else os.fspath(file), mode
         if not isinstance(file, int):
             file = (opener or files.open)(self.name, self._access | _FLAGS[kind])
         self._fileno: int = file
         self.closefd = closefd
         if stat.S_ISDIR(files.status(file).st_mode):
-            raise os_error(errno.EISDIR, self.name)
+            raise make_os_error(errno.EISDIR, self.name)
         if kind == "a" and self.seekable():
             self.seek(0, os.SEEK_END)
 
@@ -125,7 +126,7 @@ class RawFile(io.RawIOBase):
 
 
 class MappedFile:
-    """An `mmap.mmap` of a file. It is no buffer: the lab has to see every change."""
+    """A simulated `mmap.mmap`. It has no buffer protocol, so that every write is recorded."""
 
     def __init__(
         self,
@@ -164,7 +165,7 @@ class MappedFile:
         if isinstance(places, int):
             self._file.write_at(bytes([data]), places)
         elif places.step != 1:
-            self._refuse("a slice of an mmap with a step")
+            self._refuse("an extended slice of an mmap")
         elif len(places) != len(data):
             raise IndexError("mmap slice assignment is wrong size")
         else:

@@ -1,4 +1,4 @@
-"""Simulates `threading`. Conditions, events, queues and pools are Python's own, on these locks."""
+"""Simulates threads and locks. Python's conditions, queues and pools run unchanged on top."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _LOOP_POLICY = "asyncio.unix_events:_UnixDefaultEventLoopPolicy"
 
 
 class Lock:
-    """A `threading.Lock`."""
+    """A simulated `threading.Lock`."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
@@ -30,8 +30,8 @@ class Lock:
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         scheduler = self._scheduler
-        scheduler.spin(1)
-        # the standard library may hold a real lock, for which another thread would wait for ever
+        scheduler.detect_busy_loop(1)
+        # the standard library may hold a real lock, for which another thread would wait forever
         if self._waiters or not is_standard_library(sys._getframe(1)):
             scheduler.preempt()
         if self._is_locked and blocking:
@@ -62,8 +62,8 @@ class Lock:
         self.release()
 
 
-def lock_like(real: object, scheduler: Scheduler) -> Any:
-    """Return a simulated lock in place of one of `REAL_LOCKS`."""
+def create_simulated_lock(real: object, scheduler: Scheduler) -> Any:
+    """Return a simulated lock that replaces the real lock `real`."""
     if type(real) is REAL_LOCKS[0]:
         return Lock(scheduler)
     reentrant = vars(threading)["_PyRLock"]()
@@ -72,7 +72,7 @@ def lock_like(real: object, scheduler: Scheduler) -> Any:
 
 
 class _Task(asyncio.Task[Any]):
-    """A task whose place in a set doesn't depend on its address in memory."""
+    """An asyncio task with a deterministic hash, so that the order of task sets is reproducible."""
 
     def __init__(self, number: int, coroutine: Any, **options: Any) -> None:
         self._number = number
@@ -82,7 +82,7 @@ class _Task(asyncio.Task[Any]):
         return self._number
 
 
-class _LoopOfThread(_threading_local.local):
+class _ThreadLocalEventLoop(_threading_local.local):
     """The state of asyncio's policy for each simulated thread."""
 
     _loop = None
@@ -90,15 +90,15 @@ class _LoopOfThread(_threading_local.local):
 
 
 class Threads:
-    """The threads and event loops of one boot, as the program sees them."""
+    """A machine's simulated `threading` module and asyncio event loops."""
 
     def __init__(self, scheduler: Scheduler, on_error: Callable[[BaseException], None]) -> None:
-        """`on_error` is called with each exception that ends a thread or a task."""
+        """Set up threading. `on_error` receives each exception that terminates a thread or task."""
         self._scheduler, self._on_error = scheduler, on_error
         self._numbers = count(1)
 
-    def calls(self) -> Calls:
-        """Return the replacements for the standard library."""
+    def build_replacements(self) -> Calls:
+        """Return the simulated replacements for threading functions, keyed by function name."""
         scheduler = self._scheduler
         return {
             "threading:Lock": partial(Lock, scheduler),
@@ -107,25 +107,25 @@ class Threads:
             "threading:local": _threading_local.local,
             "threading:get_ident": lambda: scheduler.current().ident,
             "threading:get_native_id": lambda: scheduler.current().ident,
-            "threading:current_thread": self._current,
+            "threading:current_thread": self._current_thread,
             "threading:main_thread": lambda: scheduler.threads[0].handle,
-            "threading:enumerate": self._all,
-            "threading:active_count": lambda: len(self._all()),
-            "threading:Thread.start": self._start,
-            "threading:Thread.join": self._join,
+            "threading:enumerate": self._enumerate_threads,
+            "threading:active_count": lambda: len(self._enumerate_threads()),
+            "threading:Thread.start": self._start_thread,
+            "threading:Thread.join": self._join_thread,
             "threading:Thread.is_alive": self._is_alive,
-            "threading:Thread.__hash__": self._hash,
+            "threading:Thread.__hash__": self._compute_stable_hash,
             "threading:Thread.__repr__": lambda handle: f"<Thread({handle.name})>",
             "threading:Event.is_set": self._is_set,
             "_thread:start_new_thread": self._start_function,
             "queue:SimpleQueue": vars(queue)["_PySimpleQueue"],
-            "concurrent.futures:Future.__hash__": self._hash,
-            f"{_LOOP_POLICY}._Local": _LoopOfThread,
-            f"{_LOOP_POLICY}.new_event_loop": self._new_loop,
+            "concurrent.futures:Future.__hash__": self._compute_stable_hash,
+            f"{_LOOP_POLICY}._Local": _ThreadLocalEventLoop,
+            f"{_LOOP_POLICY}.new_event_loop": self._create_event_loop,
         }
 
     def spawn(self, function: Callable[[], object], handle: Any = None) -> int:
-        """Start a thread whose exception ends only itself, and return its id."""
+        """Start a thread and return its id. An uncaught exception terminates only that thread."""
 
         def run() -> None:
             try:
@@ -139,11 +139,11 @@ class Threads:
         thread.handle = handle
         return thread.ident
 
-    def running_loop(self) -> asyncio.AbstractEventLoop | None:
-        """Return the event loop of the oldest thread that runs one."""
+    def get_running_loop(self) -> asyncio.AbstractEventLoop | None:
+        """Return the running asyncio event loop of the oldest simulated thread that has one."""
         return next((thread.loop for thread in self._scheduler.threads if thread.loop), None)
 
-    def _current(self) -> threading.Thread:
+    def _current_thread(self) -> threading.Thread:
         thread = self._scheduler.current()
         if thread.handle is None:
             name = "MainThread" if thread.ident == 1 else "request"
@@ -151,10 +151,10 @@ class Threads:
             vars(thread.handle)["_ident"] = thread.ident
         return thread.handle
 
-    def _all(self) -> list[threading.Thread]:
+    def _enumerate_threads(self) -> list[threading.Thread]:
         return [thread.handle for thread in self._scheduler.threads if thread.handle is not None]
 
-    def _start(self, handle: threading.Thread) -> None:
+    def _start_thread(self, handle: threading.Thread) -> None:
         if handle.ident is not None:
             raise RuntimeError("threads can only be started once")
         vars(handle)["_ident"] = self.spawn(handle.run, handle)
@@ -162,35 +162,39 @@ class Threads:
     def _start_function(self, function: Any, args: Any, kwargs: Any = None) -> int:
         return self.spawn(partial(function, *args, **(kwargs or {})))
 
-    def _join(self, handle: threading.Thread, timeout: float | None = None) -> None:
+    def _join_thread(self, handle: threading.Thread, timeout: float | None = None) -> None:
         if handle.ident is None:
             raise RuntimeError("cannot join thread before it is started")
-        if handle is self._current():
+        if handle is self._current_thread():
             raise RuntimeError("cannot join current thread")
-        thread = next((one for one in self._scheduler.threads if one.handle is handle), None)
+        thread = next(
+            (candidate for candidate in self._scheduler.threads if candidate.handle is handle), None
+        )
         if thread is not None:
             self._scheduler.wait(lambda: thread.greenlet.dead, timeout)
 
     def _is_alive(self, handle: threading.Thread) -> bool:
-        self._scheduler.spin(1)
+        self._scheduler.detect_busy_loop(1)
         return any(thread.handle is handle for thread in self._scheduler.threads)
 
     def _is_set(self, event: threading.Event) -> bool:
-        self._scheduler.spin(1)
+        self._scheduler.detect_busy_loop(1)
         return bool(vars(event)["_flag"])
 
-    def _hash(self, item: object) -> int:
-        """Return a hash that doesn't depend on an address in memory."""
+    def _compute_stable_hash(self, item: object) -> int:
+        """Return a deterministic hash that doesn't depend on the object's memory address."""
         if "_lab_hash" not in vars(item):
             vars(item)["_lab_hash"] = 0 if self._scheduler.is_inspecting else next(self._numbers)
         return int(vars(item)["_lab_hash"])
 
-    def _new_loop(self, policy: object) -> asyncio.AbstractEventLoop:
+    def _create_event_loop(self, policy: object) -> asyncio.AbstractEventLoop:
         loop = asyncio.SelectorEventLoop()
-        loop.set_task_factory(self._new_task)
+        loop.set_task_factory(self._create_task)
         return loop
 
-    def _new_task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> _Task:
+    def _create_task(
+        self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any
+    ) -> _Task:
         task = _Task(next(self._numbers), coroutine, loop=loop, **options)
         task.add_done_callback(self._on_task_done)
         return task

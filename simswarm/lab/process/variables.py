@@ -1,4 +1,4 @@
-"""Lists the variables of the standard library that each process has for itself."""
+"""Lists the standard library's global variables that must be separate per simulated process."""
 
 from __future__ import annotations
 
@@ -21,16 +21,19 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 from simswarm.lab.process.files import Files
 from simswarm.lab.process.seam import Variable
 from simswarm.lab.process.streams import open_stream
-from simswarm.lab.process.threads import lock_like
+from simswarm.lab.process.threads import create_simulated_lock
 
 _NO_WARNINGS = ("ignore", None, Warning, None, 0)
 _LOCKS = ((pools, "_global_shutdown_lock"), (asyncio.events, "_lock"))
 
 
-def process_variables(
+def build_process_variables(
     files: Files, locks: Iterable[tuple[object, str]], on_error: Callable[[BaseException], None]
 ) -> list[Variable]:
-    """Return the variables with their values at a boot. `on_error` gets logged exceptions."""
+    """Return the per-process variables with their initial values.
+
+    `on_error` is called with each exception that the program logs.
+    """
 
     def make_record(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = logging.LogRecord(*args, **kwargs)
@@ -42,7 +45,7 @@ def process_variables(
     stdout, stderr = (open_stream(files, fd, "w", buffering=1, closefd=False) for fd in (1, 2))
     # a thread that waits for a real lock would stop the whole simulation
     simulated_locks = [
-        (owner, name, lock_like(getattr(owner, name), files.descriptors.scheduler))
+        (owner, name, create_simulated_lock(getattr(owner, name), files.descriptors.scheduler))
         for owner, name in (*_LOCKS, *locks)
     ]
     return [
@@ -77,8 +80,8 @@ def process_variables(
     ]
 
 
-def silent_variables() -> list[Variable]:
-    """Return variables with which finalizers can't print, warn or log."""
+def build_output_suppressing_variables() -> list[Variable]:
+    """Return variable settings that suppress the output, warnings and logs of finalizers."""
     return [
         *((sys, name, io.StringIO()) for name in ("stdout", "stderr")),
         (sys, "unraisablehook", lambda unraisable: None),

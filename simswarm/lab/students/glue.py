@@ -10,18 +10,18 @@ TICK = 20
 """Milliseconds between two calls of `tick`."""
 
 
-class Glue:
-    """A node of the lab that runs the Raft of the assignment."""
+class RaftAdapter:
+    """An adapter that makes the example student Raft class testable with `lab.hunt`."""
 
-    handed_in: ClassVar[Any]
+    raft_class: ClassVar[Any]
 
     def __init__(self, setup: lab.Setup) -> None:
-        self.raft = self.handed_in(setup.name, setup.others, setup.log, setup.random)
+        self.raft = self.raft_class(setup.name, setup.others, setup.log, setup.random)
         self.registers = lab.Registers()
         self.waiting: dict[int, tuple[int, int]] = {}
 
     def step(self, given: lab.Input, now: int) -> list[lab.Effect]:
-        """Give one input to the Raft, and return the effects that it requests."""
+        """Pass one input to the Raft instance, and return the resulting effects."""
         effects: list[lab.Effect] = []
         match given:
             case lab.Start():
@@ -40,7 +40,7 @@ class Glue:
         return effects + self.collect()
 
     def collect(self) -> list[lab.Effect]:
-        """Return the effects that the Raft has queued: writes, then messages, then answers."""
+        """Return the effects that are queued: writes, then messages, then responses."""
         raft = self.raft
         effects: list[lab.Effect] = [lab.Save((record,)) for record in raft.records]
         effects += [lab.Send(to, data, waits) for to, data, waits in raft.outbox]
@@ -48,16 +48,23 @@ class Glue:
             output = self.registers.apply(command)
             proposed, id = self.waiting.pop(index, (0, 0))
             if proposed == term:
-                effects.append(lab.Answer(id, output))
+                effects.append(lab.Response(id, output))
         raft.records, raft.outbox, raft.decided = [], [], []
         return effects
 
     def view(self) -> lab.View:
-        """Return the Raft's state, which allows the lab to check more."""
+        """Return the Raft state, so that the lab can check Raft's safety properties."""
         raft = self.raft
         return lab.View(raft.term, raft.role == "leader", raft.log, raft.commit)
 
 
-def glued(raft: type) -> type[Glue]:
-    """Return a class of nodes that run this Raft."""
-    return type(raft.__name__, (Glue,), {"handed_in": raft})
+def adapt_raft(raft: type) -> type[RaftAdapter]:
+    """Wrap a Raft class that has the example assignment's interface in a lab node class.
+
+    Args:
+        raft: A class such as those in `VERSIONS`. `simswarm.lab.students` describes the interface.
+
+    Returns:
+        A node class with the same name, for `hunt` or `run_plan`.
+    """
+    return type(raft.__name__, (RaftAdapter,), {"raft_class": raft})

@@ -1,7 +1,7 @@
-"""A student's Raft, and three versions of it with one classic mistake each.
+"""An example student Raft implementation, and three variants that each have a classic bug.
 
 Messages are dictionaries in JSON; a message of kind `x` goes to the method `on_x`. Each record on
-the disk is a change of the log, or a new term with its vote. Nothing here knows of simswarm.
+the disk is a change of the log, or a new term with its vote. This module doesn't import simswarm.
 
 To find the mistakes yourself, stop reading at the end of `Raft`.
 """
@@ -17,7 +17,7 @@ ELECTION_TICKS = (10, 20)
 
 
 class Raft:
-    """One member."""
+    """A correct implementation of a Raft member, without snapshots or membership changes."""
 
     def __init__(
         self, me: str, others: tuple[str, ...], saved: tuple[bytes, ...], random: Random
@@ -41,7 +41,7 @@ class Raft:
     # ── the disk ─────────────────────────────────────────────────────────────────────────────
 
     def replay(self, record: Any) -> None:
-        """Read one record after a restart."""
+        """Restore Raft state from one persisted record after a restart."""
         if "cut" in record:
             del self.log[record["cut"] :]
         elif "now" in record:
@@ -51,7 +51,7 @@ class Raft:
             self.term = max(self.term, record["term"])
 
     def persist(self, record: Any) -> None:
-        """Save a record. Messages that wait for the disk leave after it."""
+        """Queue a record for the disk. Later messages with `wait=True` wait until it is durable."""
         self.records.append(json.dumps(record).encode())
 
     def truncate(self, length: int) -> None:
@@ -60,24 +60,24 @@ class Raft:
         self.persist({"cut": length})
 
     def add(self, term: int, command: str) -> None:
-        """Add an entry."""
+        """Append an entry to the log, and persist it."""
         self.log.append((term, command))
         self.persist({"term": term, "command": command})
 
     def new_term(self, term: int, vote: str) -> None:
-        """Enter a term, or vote in it."""
+        """Set and persist the current term and vote."""
         self.term, self.voted_for = term, vote
         self.persist({"now": term, "vote": vote})
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
     def send(self, to: str, kind: str, *, wait: bool = False, **fields: Any) -> None:
-        """Send a message, at once or when everything saved so far is on the disk."""
+        """Send a message to a peer; if `wait` is True, only after earlier writes are durable."""
         message = {"kind": kind, "term": self.term, **fields}
         self.outbox.append((to, json.dumps(message).encode(), wait))
 
     def receive(self, sender: str, message: bytes) -> None:
-        """Handle a message."""
+        """Dispatch an incoming Raft message to the handler for its type."""
         fields = json.loads(message)
         if fields["term"] > self.term:
             self.new_term(fields["term"], "")
@@ -87,7 +87,7 @@ class Raft:
     # ── elections ────────────────────────────────────────────────────────────────────────────
 
     def tick(self) -> None:
-        """Count the time."""
+        """Advance the timers by one tick, and send heartbeats or start an election when due."""
         if self.role == "leader":
             self.heartbeat += 1
             if self.heartbeat >= HEARTBEAT_TICKS:
@@ -103,7 +103,7 @@ class Raft:
         self.countdown = self.random.randint(*ELECTION_TICKS)
 
     def follow(self, leader: str) -> None:
-        """Become a follower; `leader` is empty while it is unknown."""
+        """Become a follower of `leader`, which is an empty string if the leader is unknown."""
         self.role, self.leader = "follower", leader
 
     def campaign(self) -> None:
@@ -117,7 +117,7 @@ class Raft:
         self.send(self.me, "vote", wait=True, granted=True)
 
     def on_vote_for_me(self, sender: str, fields: Any) -> None:
-        """Answer a request for a vote."""
+        """Handle a RequestVote message."""
         mine = (self.log[-1][0] if self.log else 0, len(self.log))
         granted = (
             fields["term"] == self.term
@@ -130,7 +130,7 @@ class Raft:
         self.send(sender, "vote", wait=True, granted=granted)
 
     def on_vote(self, sender: str, fields: Any) -> None:
-        """Count a vote."""
+        """Handle a RequestVote response, and become leader on receiving a majority of the votes."""
         if self.role != "candidate" or fields["term"] != self.term or not fields["granted"]:
             return
         self.votes[sender] = True
@@ -141,13 +141,13 @@ class Raft:
             self.replicate()
 
     def is_majority(self, count: int) -> bool:
-        """Tell whether this is a majority."""
+        """Return True if `count` members are a majority of the cluster."""
         return 2 * count > len(self.others) + 1
 
     # ── the log ──────────────────────────────────────────────────────────────────────────────
 
     def propose(self, command: bytes) -> int | None:
-        """Add a client's command to the log and return its index; None if this isn't the leader."""
+        """Append a command to the log and return its index, or None if this isn't the leader."""
         if self.role != "leader":
             return None
         self.add(self.term, command.hex())
@@ -155,7 +155,7 @@ class Raft:
         return len(self.log)
 
     def replicate(self) -> None:
-        """Send everybody the entries that they lack."""
+        """Send each follower the entries that it is missing."""
         for other in self.others:
             before = self.next[other] - 1
             self.send(
@@ -169,7 +169,7 @@ class Raft:
         self.send(self.me, "appended", wait=True, ok=True, length=len(self.log))
 
     def on_append(self, sender: str, fields: Any) -> None:
-        """Handle entries, or a heartbeat, of the leader."""
+        """Handle an AppendEntries message, which may be an empty heartbeat."""
         if fields["term"] < self.term:
             self.send(sender, "appended", wait=True, ok=False, length=0)
             return
@@ -186,7 +186,7 @@ class Raft:
         self.acknowledge(sender, length)
 
     def merge_entries(self, before: int, entries: list[tuple[int, str]]) -> None:
-        """Put the leader's entries after the first `before` of mine."""
+        """Append the leader's entries after index `before`, truncating the log at a conflict."""
         for position, (term, command) in enumerate(entries, before):
             if position < len(self.log) and self.log[position][0] != term:
                 self.truncate(position)
@@ -194,11 +194,11 @@ class Raft:
                 self.add(term, command)
 
     def acknowledge(self, leader: str, length: int) -> None:
-        """Tell the leader how much of its log I hold, once it is on my disk."""
+        """Acknowledge the first `length` entries to the leader, once they are on disk."""
         self.send(leader, "appended", wait=True, ok=True, length=length)
 
     def on_appended(self, sender: str, fields: Any) -> None:
-        """Record how much of the log a member holds."""
+        """Handle a response to AppendEntries, and advance the commit index if possible."""
         if self.role != "leader" or fields["term"] != self.term:
             return
         if not fields["ok"]:
@@ -214,7 +214,7 @@ class Raft:
                 break
 
     def commit_up_to(self, length: int) -> None:
-        """Deliver the entries that are now committed."""
+        """Advance the commit index to `length`, and deliver the newly committed entries."""
         while self.commit < length:
             term, command = self.log[self.commit]
             self.commit += 1
@@ -222,20 +222,24 @@ class Raft:
 
 
 class Ada(Raft):
-    """Saves her log, but neither term nor vote. A restarted member may vote again in the same term,
-    so that two candidates win it."""
+    """A buggy Raft that persists its log, but not its term or vote.
+
+    A restarted member may vote twice in one term, so two candidates can win the election.
+    """
 
     def new_term(self, term: int, vote: str) -> None:
-        """Enter a term, or vote in it."""
+        """Set the current term and vote in memory only."""
         self.term, self.voted_for = term, vote
 
 
 class Ben(Raft):
-    """Cuts his log off at the end of every message. An old message that comes late, or twice, is
-    shorter than the log, and entries that were confirmed are gone."""
+    """A buggy Raft that truncates its log at the end of every AppendEntries message.
+
+    A delayed or duplicated message then removes entries that were already acknowledged.
+    """
 
     def merge_entries(self, before: int, entries: list[tuple[int, str]]) -> None:
-        """Put the leader's entries in place of all after the first `before` of mine."""
+        """Replace all entries after index `before` with the leader's entries."""
         if self.log[before:] != entries:
             self.truncate(before)
             for term, command in entries:
@@ -243,9 +247,11 @@ class Ben(Raft):
 
 
 class Cleo(Raft):
-    """Confirms entries before they are on her disk. The leader counts them as replicated, and a
-    power loss can still remove them."""
+    """A buggy Raft that acknowledges entries before they are on disk.
+
+    The leader counts them as replicated, although a power loss can still remove them.
+    """
 
     def acknowledge(self, leader: str, length: int) -> None:
-        """Tell the leader how much of its log I hold."""
+        """Acknowledge the first `length` entries to the leader immediately."""
         self.send(leader, "appended", ok=True, length=length)

@@ -3,6 +3,6 @@
     docker ──> a node's socket ──┬── services, tasks, nodes, networks, secrets ──> simswarm's node
                                  └── everything else ──> the dockerd of the node's host
 
-In Docker's own swarm, dockerd gets everything. A process of its own serves the sockets until the
+In Docker's own swarm, dockerd handles all requests. A separate process serves the sockets until the
 swarm is taken down.
 """

@@ -1,4 +1,4 @@
-"""Pass a client's request on to the dockerd of a host."""
+"""Forward a Docker client's HTTP request to the dockerd of a host."""
 
 from __future__ import annotations
 
@@ -20,30 +20,33 @@ CHUNK_BYTES = 64 * 1024
 _OWN_HEADERS = (b"connection", b"content-length", b"transfer-encoding", b"expect")
 
 
-class Forwarded(Response):
-    """dockerd's answer as it is. It ends the connection, so the next request is routed again."""
+class ForwardedResponse(Response):
+    """An HTTP response that is relayed unchanged from a host's dockerd.
+
+    It closes the connection, so that the client's next request is routed again.
+    """
 
     def __init__(self, host: Host, http: Request, content: bytes | None = None) -> None:
-        """`content` replaces a body that has been read."""
+        """Prepare to forward the request `http`; `content` is its body, if already read."""
         super().__init__()
         self._host, self._http, self._content = host, http, content
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        answers, requests = await asyncio.open_connection(sock=self._host.open_channel("engine"))
+        responses, requests = await asyncio.open_connection(sock=self._host.open_channel("engine"))
         with closing(requests), suppress(ConnectionError):
-            async for part in self._request():
+            async for part in self._stream_request():
                 requests.write(part)
                 await requests.drain()
             from_client, to_client = scope["state"]["hijack"]()
-            sending = asyncio.create_task(_copy(from_client, requests))
+            sending = asyncio.create_task(_copy_stream(from_client, requests))
             with closing(to_client):
                 try:
-                    if not await _copy(answers, to_client, ends_output=False):
-                        to_client.write(_no_engine(self._host))
+                    if not await _copy_stream(responses, to_client, ends_output=False):
+                        to_client.write(_build_unavailable_response(self._host))
                 finally:
                     sending.cancel()
 
-    async def _request(self) -> AsyncIterator[bytes]:
+    async def _stream_request(self) -> AsyncIterator[bytes]:
         http = self._http
         target = http.scope["raw_path"] + b"?" + http.scope["query_string"]
         headers = [pair for pair in http.scope["headers"] if pair[0] not in _OWN_HEADERS]
@@ -67,10 +70,10 @@ class Forwarded(Response):
             yield b"0\r\n\r\n"
 
 
-async def _copy(
+async def _copy_stream(
     source: asyncio.StreamReader, target: asyncio.StreamWriter, *, ends_output: bool = True
 ) -> bool:
-    """Copy one direction of a connection until it ends; False if it carried nothing."""
+    """Copy one direction of a connection until EOF; return True if any data was copied."""
     has_copied = False
     with suppress(OSError):
         while data := await source.read(CHUNK_BYTES):
@@ -82,17 +85,17 @@ async def _copy(
     return has_copied
 
 
-def _down(host: Host) -> str:
-    return f"The host of {host.name} is off; `live env NODE` names another."
+def _format_host_down(host: Host) -> str:
+    return f"The host of {host.name} is powered off; select another node with `live env NODE`."
 
 
-def _no_engine(host: Host) -> bytes:
+def _build_unavailable_response(host: Host) -> bytes:
     head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close"
-    return f"{head}\r\n\r\n".encode() + msgspec.json.encode({"message": _down(host)})
+    return f"{head}\r\n\r\n".encode() + msgspec.json.encode({"message": _format_host_down(host)})
 
 
-async def engine_info(host: Host) -> Json:
-    """Return the answer of a host's dockerd to `/info`.
+async def fetch_engine_info(host: Host) -> Json:
+    """Return the response of a host's dockerd to `/info`.
 
     Raises:
         ApiError: dockerd doesn't run, or refuses the request.
@@ -100,4 +103,4 @@ async def engine_info(host: Host) -> Json:
     try:
         return dict(await EngineAPI(lambda: host.open_channel("engine")).get("/info"))
     except ConnectionError:
-        raise ApiError(503, _down(host)) from None
+        raise ApiError(503, _format_host_down(host)) from None

@@ -1,8 +1,10 @@
-"""Serve one socket for each node of a live swarm, in a process that works in the swarm's folder.
+"""Serve the Docker Engine API of a live swarm on one Unix socket per node.
+
+The server is a separate process whose working directory is the swarm's state directory.
 
 Invariants:
-    I1. Before a service is created or updated, all hosts have its image or a stand-in for it.
-    I2. A service gets power over its hosts only if the user has passed the flag to `live env`.
+    I1. Before a service is created or updated, all hosts have its image or a stub image for it.
+    I2. A service gets privileged access to its hosts only if the user allowed that in `live env`.
 """
 
 from __future__ import annotations
@@ -21,24 +23,24 @@ from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.bodies import decode, parse_json
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.service_specs import service_spec
-from simswarm.docker.api.versions import answer_in_version, negotiate
+from simswarm.docker.api.service_specs import convert_service_spec
+from simswarm.docker.api.versions import adapt_response_to_version, negotiate_api_version
 from simswarm.files.userfiles import remove_file
-from simswarm.live.api.forwarding import Forwarded, engine_info
+from simswarm.live.api.forwarding import ForwardedResponse, fetch_engine_info
 from simswarm.live.api.node_request import ROUTES, NodeRequest, swarm_info
-from simswarm.live.api.sockets import api_socket
+from simswarm.live.api.sockets import get_api_socket_path
 from simswarm.live.containers import prepare_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.serve.app import Headers, read_body, respond, split_version
+from simswarm.serve.app import Headers, read_body, respond, split_api_version
 from simswarm.serve.daemons import ApiState
-from simswarm.serve.endpoints.networks import network_spec
-from simswarm.serve.listener import Listener, http_config
-from simswarm.swarm.agent.container import container_mounts
+from simswarm.serve.endpoints.networks import parse_network_spec
+from simswarm.serve.listener import Listener, build_http_config
+from simswarm.swarm.agent.container import build_container_mounts
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
-from simswarm.worlds.live.control import AllowPrivileges, line
+from simswarm.worlds.live.control import AllowPrivileges, encode_line
 from simswarm.worlds.live.guest.lan import MTU
 from simswarm.worlds.live.node_process import MAX_SUPERVISORS
 from simswarm.worlds.sim.calls import Machine
@@ -47,15 +49,19 @@ _WRITES_SERVICE = re.compile(r"POST /services/(create|[^/]+/update)")
 
 
 class LiveApi:
-    """The ASGI application behind all sockets."""
+    """The ASGI application that serves the Engine API on the sockets of all nodes."""
 
     def __init__(self, world: RealTimeWorld[Machine], *, allow_privileges: bool) -> None:
-        assert world.fleet is not None, "`live env` refuses a swarm without hosts"
+        assert world.fleet is not None, (
+            "serving the Docker API requires nodes that run in Docker containers"
+        )
         self._world, self._fleet = world, world.fleet
         self._allow_privileges = allow_privileges
         self._state = ApiState()
-        self._nodes = {str(api_socket(name)): name for name in self._fleet.hosts}
-        self._turns = {name: asyncio.Semaphore(MAX_SUPERVISORS // 2) for name in self._fleet.hosts}
+        self._nodes = {str(get_api_socket_path(name)): name for name in self._fleet.hosts}
+        self._call_slots = {
+            name: asyncio.Semaphore(MAX_SUPERVISORS // 2) for name in self._fleet.hosts
+        }
         self._preparing = asyncio.Lock()
         self._routes = [
             (route.split()[0], compile_path(route.split()[1])[0], handler)
@@ -63,8 +69,8 @@ class LiveApi:
         ]
 
     async def serve(self) -> None:
-        """Serve until the swarm's folder is deleted, or a host is lost."""
-        config = http_config(self)
+        """Serve until the swarm's directory is deleted, or a host is lost."""
+        config = build_http_config(self)
         for path in self._nodes:
             remove_file(Path(path))
         for listening in [socket.create_server(at, family=socket.AF_UNIX) for at in self._nodes]:
@@ -76,67 +82,75 @@ class LiveApi:
             await asyncio.sleep(1)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await respond(Request(scope, receive), send, self._handle)
+        await respond(Request(scope, receive), send, self._handle_request)
 
-    async def _handle(self, http: Request, headers: Headers) -> object:
+    async def _handle_request(self, http: Request, headers: Headers) -> object:
         name = self._nodes[http.scope["server"][0]]
-        host, route = self._fleet.hosts[name], f"{http.method} {split_version(http)[1]}"
+        host, route = self._fleet.hosts[name], f"{http.method} {split_api_version(http)[1]}"
         content = None
         if _WRITES_SERVICE.fullmatch(route):
             content = await read_body(http)
             await self._prepare_service(content)
         if self._world.record.kind == "docker":
             if route == "POST /networks/create":
-                content = _with_mtu_of_lan(await read_body(http))
-            return Forwarded(host, http, content)
+                content = _cap_overlay_mtu(await read_body(http))
+            return ForwardedResponse(host, http, content)
         if route == "GET /info":
-            request = self._node_request(http, name, b"", "")
-            return await engine_info(host) | {"Swarm": await swarm_info(request)}
+            request = self._build_node_request(http, name, b"", "")
+            return await fetch_engine_info(host) | {"Swarm": await swarm_info(request)}
         for method, pattern, handler in self._routes:
-            if method == http.method and (found := pattern.match(split_version(http)[1])):
+            if method == http.method and (found := pattern.match(split_api_version(http)[1])):
                 content = await read_body(http) if content is None else content
                 ref = found.groupdict().get("ref", "")
-                request = self._node_request(http, name, content, ref)
-                return answer_in_version(await handler(request), request.path, request.api)
-        return Forwarded(host, http)
+                request = self._build_node_request(http, name, content, ref)
+                return adapt_response_to_version(await handler(request), request.path, request.api)
+        return ForwardedResponse(host, http)
 
-    def _node_request(self, http: Request, name: str, content: bytes, ref: str) -> NodeRequest:
-        version, path = split_version(http)
-        api, turns = negotiate(self._world.record.engine_version, version), self._turns[name]
-        return NodeRequest(http, self._state, name, path, api, content, ref, self._fleet, turns)
+    def _build_node_request(
+        self, http: Request, name: str, content: bytes, ref: str
+    ) -> NodeRequest:
+        version, path = split_api_version(http)
+        api, call_slots = (
+            negotiate_api_version(self._world.record.engine_version, version),
+            self._call_slots[name],
+        )
+        return NodeRequest(
+            http, self._state, name, path, api, content, ref, self._fleet, call_slots
+        )
 
     async def _prepare_service(self, content: bytes) -> None:
         body = parse_json(content.decode(errors="replace"))
-        spec = service_spec(decode(body, "swarm.ServiceSpec"))
+        spec = convert_service_spec(decode(body, "swarm.ServiceSpec"))
         container = spec.task.container
-        if asked := privileges(container.options, container_mounts(container)):
+        if asked := privileges(container.options, build_container_mounts(container)):
             if not self._allow_privileges:
                 raise ApiError(
                     403,
-                    f"The service asks for power over this machine: {', '.join(asked)}. If you "
-                    f"trust it, pass {ALLOW_FLAG} to `simswarm live env`.",
+                    f"The service requests privileged access to this machine: "
+                    f"{', '.join(asked)}. If you trust it, pass {ALLOW_FLAG} to "
+                    "`simswarm live env`.",
                 )
             if self._world.record.kind == "simswarm":
-                await self._tell_nodes(AllowPrivileges(allowed=True))
+                await self._send_to_nodes(AllowPrivileges(allowed=True))
         async with self._preparing:
             try:
                 await asyncio.to_thread(prepare_services, self._world, [spec], print)
             except Unavailable as error:
                 raise ApiError(503, error.message) from None
 
-    async def _tell_nodes(self, order: AllowPrivileges) -> None:
+    async def _send_to_nodes(self, command: AllowPrivileges) -> None:
         for host in self._fleet.hosts.values():
             _, writer = await asyncio.open_connection(sock=host.open_channel("node"))
-            writer.write(line(order))
+            writer.write(encode_line(command))
             writer.close()
             with contextlib.suppress(OSError):  # The node is down.
                 await writer.wait_closed()
 
 
-def _with_mtu_of_lan(content: bytes) -> bytes:
-    """Limit the MTU in a request for an overlay network: Docker assumes that of Ethernet."""
+def _cap_overlay_mtu(content: bytes) -> bytes:
+    """Cap a new overlay network's MTU at that of the LAN; Docker assumes Ethernet's MTU."""
     body = parse_json(content.decode(errors="replace"))
-    spec = network_spec(decode(body, "request.NetworkCreateRequest"))
+    spec = parse_network_spec(decode(body, "request.NetworkCreateRequest"))
     if body.get("Driver") != OVERLAY or spec.config_from:
         return content
     options = (body.get("Options") or {}) | {MTU_OPTION: str(min(spec.mtu, MTU))}

@@ -1,4 +1,6 @@
-"""Extracts the facts of one phase that are compared: counts, texts, orders and durations.
+"""Extract comparable metrics, called facts, from one phase of a run.
+
+A fact is a count, a string, an ordering of events or a duration.
 
 The names of facts contain no node, slot, task or image of one side. Nodes are named after the step
 that concerned them (`the node of 'drain'`) or after their labels; slots are counted; images are
@@ -42,41 +44,42 @@ Value = float | str
 
 @dataclass(frozen=True, order=True)
 class Name:
-    """The name of a fact."""
+    """The key of a metric: the service it describes, the measured quantity and the value type."""
 
     subject: str
-    """A service, or `swarm`."""
+    """The name of the service that the metric describes, or `swarm` for cluster-wide metrics."""
     what: str
     kind: Kind
 
 
 Facts = dict[Name, Value]
-STUCK = 15.0
+STUCK_SECONDS = 15.0
 """Maximum time in seconds for the start or stop of a container, grace period included."""
-JOINED = "; "
-"""Separates the orders that the slots of a service had."""
+ORDERING_SEPARATOR = "; "
+"""Separator between the different event orderings observed in a service's slots."""
 
 
-def facts(history: History, phase: Phase, end: float) -> Facts:
-    """Return the facts of a phase until `end`."""
-    view = _View(history, phase.start, end)
+def extract_facts(history: History, phase: Phase, end: float) -> Facts:
+    """Return the service and node metrics of a phase of a run, measured up to time `end`."""
+    view = _HistoryWindow(history, phase.start, end)
     found: Facts = {}
     for service in view.services():
-        found |= {Name(service, *key): value for key, value in _service(view, service)}
-    found |= {Name("swarm", *key): value for key, value in _nodes(view)}
+        found |= {
+            Name(service, *key): value for key, value in _extract_service_facts(view, service)
+        }
+    found |= {Name("swarm", *key): value for key, value in _extract_node_facts(view)}
     return found
 
 
 def is_settled(history: History, t: float) -> bool:
-    """Return True if nothing is in progress at this time, so that nothing changes until the next
-    step."""
+    """Return True if no update or task transition is in progress at time `t`."""
     updating: dict[str, bool] = {}
     for update in history.updates:
         if update.t <= t:
             updating[update.service] = update.state in UPDATE_IN_PROGRESS
     if any(updating.values()):
         return False
-    statuses = history.statuses(t)
+    statuses = history.get_node_statuses(t)
     for task in history.tasks:
         now = task.at(t)
         if now is None or now.state in ENDED or (now.state == "pending" and now.error):
@@ -87,8 +90,8 @@ def is_settled(history: History, t: float) -> bool:
     return True
 
 
-class _View:
-    """One run between two times."""
+class _HistoryWindow:
+    """The part of a run's history between `start` and `end`."""
 
     def __init__(self, history: History, start: float, end: float) -> None:
         self.history, self.start, self.end = history, start, end
@@ -104,24 +107,26 @@ class _View:
                 self.touched.setdefault(step.subject, []).append(step.verb)
 
     def services(self) -> list[str]:
-        """The services that had tasks in this time."""
+        """Return the names of the services that had tasks in this interval."""
         return sorted({task.service for task in self.history.tasks if self.has(task)})
 
     def has(self, task: TaskHistory) -> bool:
-        """Return True if a task existed in this time."""
+        """Return True if a task existed during this interval."""
         return task.created <= self.end and (task.gone is None or task.gone > self.start)
 
     def within(self, t: float | None) -> bool:
-        """Return True if a time lies between start and end."""
+        """Return True if the time `t` lies within this interval."""
         return t is not None and self.start <= t <= self.end
 
 
-def _service(view: _View, service: str) -> Iterator[tuple[tuple[str, Kind], Value]]:
+def _extract_service_facts(
+    view: _HistoryWindow, service: str
+) -> Iterator[tuple[tuple[str, Kind], Value]]:
     tasks = [task for task in view.history.tasks if task.service == service and view.has(task)]
-    yield from _at_the_end(view, service, tasks)
-    made = [task for task in tasks if view.within(task.created)]
-    yield ("tasks made", "count"), len(made)
-    low, high = _running_range(view, tasks)
+    yield from _extract_final_state(view, service, tasks)
+    new_tasks = [task for task in tasks if view.within(task.created)]
+    yield ("tasks made", "count"), len(new_tasks)
+    low, high = _compute_running_task_range(view, tasks)
     yield ("fewest running", "count"), low
     yield ("most running", "count"), high
     states = [
@@ -130,16 +135,18 @@ def _service(view: _View, service: str) -> Iterator[tuple[tuple[str, Kind], Valu
         if update.service == service and view.within(update.t)
     ]
     if states:
-        texts = " > ".join(f"{state.state} ({plain(state.message)})" for state in states)
+        texts = " > ".join(
+            f"{state.state} ({normalize_message(state.message)})" for state in states
+        )
         yield ("update", "words"), texts
-    yield from _durations(view, service, tasks, made)
-    yield from _orders(view, tasks, made)
+    yield from _extract_durations(view, service, tasks, new_tasks)
+    yield from _extract_task_event_orderings(view, tasks, new_tasks)
 
 
-def _at_the_end(
-    view: _View, service: str, tasks: list[TaskHistory]
+def _extract_final_state(
+    view: _HistoryWindow, service: str, tasks: list[TaskHistory]
 ) -> Iterator[tuple[tuple[str, Kind], Value]]:
-    """Return the number of tasks in each state, and where the running ones are."""
+    """Yield the final number of tasks in each state, and the placement of running tasks."""
     images = view.images[service]
     states: Counter[str] = Counter()
     nodes: Counter[str] = Counter()
@@ -147,7 +154,9 @@ def _at_the_end(
         now = task.at(view.end)
         if now is None:
             continue
-        words = _state(now, view.end - now.t, view.history.statuses(view.end))
+        words = _describe_task_state(
+            now, view.end - now.t, view.history.get_node_statuses(view.end)
+        )
         if not words:
             continue
         if len(images) > 1:
@@ -160,29 +169,33 @@ def _at_the_end(
     if nodes:
         yield ("most on one node", "count"), max(nodes.values())
         yield ("nodes that have any", "count"), len(nodes)
-    for group, members in _groups(view):
+    for group, members in _group_nodes_by_label_and_event(view):
         yield (f"on {group}", "count"), sum(nodes[name] for name in members)
 
 
-def _groups(view: _View) -> Iterator[tuple[str, frozenset[str]]]:
-    """Return the nodes that can be distinguished by a step that concerned them, or by their
-    labels."""
+def _group_nodes_by_label_and_event(view: _HistoryWindow) -> Iterator[tuple[str, frozenset[str]]]:
+    """Yield named groups of nodes, grouped by label and by their latest fault or command."""
     touched: dict[str, set[str]] = {}
     for node, verbs in view.touched.items():
         touched.setdefault(f"the node of '{verbs[-1]}'", set()).add(node)
     yield from ((name, frozenset(nodes)) for name, nodes in sorted(touched.items()))
-    for label, members in view.history.nodes_by_label(view.end).items():
+    for label, members in view.history.group_nodes_by_label(view.end).items():
         yield f"nodes with {label}", members
 
 
-def _state(now: TaskChange, since: float, statuses: dict[str, str]) -> str:
-    """Return a task's state, or the one that it will reach soon. The start and stop of a container
-    depend on the machine, so a task on its way counts as there unless it is stuck. Empty: it will
-    disappear soon."""
-    error = plain(now.error)
-    stuck = since > STUCK or statuses.get(now.node) == "down"
+def _describe_task_state(now: TaskChange, since: float, statuses: dict[str, str]) -> str:
+    """Describe a task's state, or the state that it is about to reach.
+
+    Container start and stop times depend on the machine, so a task in transition counts as having
+    reached its target state unless it is stuck. The result is empty for a task that is about to be
+    removed.
+    """
+    error = normalize_message(now.error)
+    stuck = since > STUCK_SECONDS or statuses.get(now.node) == "down"
     if now.state in ENDED:
-        return "" if now.desired == "remove" else f"{now.state}: {error}" if error else now.state
+        if now.desired == "remove":
+            return ""
+        return f"{now.state}: {error}" if error else now.state
     if now.desired in STOPPING:
         going = "" if now.desired == "remove" else "shutdown"
         return f"{now.state}, but to be {now.desired}" if stuck else going
@@ -193,8 +206,8 @@ def _state(now: TaskChange, since: float, statuses: dict[str, str]) -> str:
     return now.state if stuck else "running"
 
 
-def plain(text: str) -> str:
-    """Return a message without names that only one run has."""
+def normalize_message(text: str) -> str:
+    """Return a message without the ids, task names and image names specific to one run."""
     text = re.sub(r"\b[a-z0-9]{25}\b", "…", text)
     text = re.sub(r"task [\w.-]+#\d+", "task …", text)
     text = re.sub(r"No such image: \S+", "No such image: …", text)
@@ -202,9 +215,8 @@ def plain(text: str) -> str:
     return text.strip()
 
 
-def _running_range(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
-    """Return the lowest and the highest number of tasks that ran at a time, without those that had
-    to stop."""
+def _compute_running_task_range(view: _HistoryWindow, tasks: list[TaskHistory]) -> tuple[int, int]:
+    """Return the minimum and maximum number of running tasks, excluding stopping tasks."""
     deltas = []
     count = 0
     for task in tasks:
@@ -226,8 +238,8 @@ def _running_range(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
     return low, high
 
 
-def _durations(
-    view: _View, service: str, tasks: list[TaskHistory], made: list[TaskHistory]
+def _extract_durations(
+    view: _HistoryWindow, service: str, tasks: list[TaskHistory], new_tasks: list[TaskHistory]
 ) -> Iterator[tuple[tuple[str, Kind], Value]]:
     samples: dict[tuple[str, Kind], list[float]] = {}
 
@@ -236,16 +248,16 @@ def _durations(
         if later is not None and later <= view.end and known:
             samples.setdefault((what, kind), []).append(later - max(known))
 
-    for task in made:
-        before = _predecessor(task, tasks)
+    for task in new_tasks:
+        before = _find_replaced_task(task, tasks)
         if before is not None:
-            causes = [before.ended, before.stop_requested, *_node_available_times(view, task)]
+            causes = [before.ended, before.stop_requested, *_list_node_available_times(view, task)]
             past = [t for t in causes if t is not None and t <= task.created + view.precision]
             if past:
                 add("replaced after", "timer", task.created, min(max(past), task.created))
             ended = (
                 before.ended
-                if before.stop_requested and _earlier(before.ended, task.start_requested)
+                if before.stop_requested and _is_at_or_before(before.ended, task.start_requested)
                 else None
             )
             add("replacement had to wait", "timer", task.start_requested, task.created, ended)
@@ -264,15 +276,19 @@ def _durations(
         t for task in tasks for t in (task.running, task.ended) if view.within(t) and t is not None
     )
     for update in view.history.updates:
-        if update.service == service and view.within(update.t) and _is_automatic(update):
+        if (
+            update.service == service
+            and view.within(update.t)
+            and _is_automatic_update_change(update)
+        ):
             past = [t for t in moments if t <= update.t]
             add(f"{update.state} after the last change", "timer", update.t, *past)
     for key, values in samples.items():
         yield key, median(values)
 
 
-def _node_available_times(view: _View, task: TaskHistory) -> Iterator[float]:
-    """Return when the node of a global service's task became available again."""
+def _list_node_available_times(view: _HistoryWindow, task: TaskHistory) -> Iterator[float]:
+    """Yield the times at which a task's node may have become available again."""
     for change in view.history.nodes:
         if change.node == task.node and change.status == "ready" and view.within(change.t):
             yield change.t
@@ -281,28 +297,28 @@ def _node_available_times(view: _View, task: TaskHistory) -> Iterator[float]:
             yield step.effect
 
 
-def _is_automatic(update: UpdateChange) -> bool:
-    """Return True if the managers caused this state without an operator."""
+def _is_automatic_update_change(update: UpdateChange) -> bool:
+    """Return True if a service update changed state automatically, not by a user's command."""
     return update.state != "updating" and not update.message.startswith("manually")
 
 
-def _predecessor(task: TaskHistory, tasks: list[TaskHistory]) -> TaskHistory | None:
-    """Return the task that this one replaces: the newest older one in its slot."""
+def _find_replaced_task(task: TaskHistory, tasks: list[TaskHistory]) -> TaskHistory | None:
+    """Return the predecessor of `task`: the most recent earlier task in the same slot."""
     older = [other for other in tasks if other.slot == task.slot and other.created < task.created]
-    return max(older, key=lambda one: one.created, default=None)
+    return max(older, key=lambda history: history.created, default=None)
 
 
-def _earlier(a: float | None, b: float | None) -> bool:
-    return a is not None and b is not None and a <= b
+def _is_at_or_before(first_time: float | None, second_time: float | None) -> bool:
+    return first_time is not None and second_time is not None and first_time <= second_time
 
 
-def _orders(
-    view: _View, tasks: list[TaskHistory], made: list[TaskHistory]
+def _extract_task_event_orderings(
+    view: _HistoryWindow, tasks: list[TaskHistory], new_tasks: list[TaskHistory]
 ) -> Iterator[tuple[tuple[str, Kind], Value]]:
-    """For replaced tasks, return which of two changes came first in each slot."""
-    seen: dict[str, set[str]] = {}
-    for task in made:
-        before = _predecessor(task, tasks)
+    """Yield the observed orderings of events between replaced tasks and their replacements."""
+    orderings: dict[str, set[str]] = {}
+    for task in new_tasks:
+        before = _find_replaced_task(task, tasks)
         if before is None:
             continue
         moments = {
@@ -316,24 +332,24 @@ def _orders(
             for what, (since, t) in moments.items()
             if since is not None and t is not None and t <= view.end
         ]
-        for (one, since, t), (other, other_since, u) in combinations(happened, 2):
-            pair = f"{one} / {other}"
-            if other_since - t > view.precision:
-                seen.setdefault(pair, set()).add(f"{one} before {other}")
+        for (first, since, t), (second, second_since, u) in combinations(happened, 2):
+            pair = f"{first} / {second}"
+            if second_since - t > view.precision:
+                orderings.setdefault(pair, set()).add(f"{first} before {second}")
             elif since - u > view.precision:
-                seen.setdefault(pair, set()).add(f"{other} before {one}")
-    for pair, texts in seen.items():
-        yield (pair, "order"), JOINED.join(sorted(texts))
+                orderings.setdefault(pair, set()).add(f"{second} before {first}")
+    for pair, texts in orderings.items():
+        yield (pair, "order"), ORDERING_SEPARATOR.join(sorted(texts))
 
 
-def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
-    """Add the states of nodes, the leaders, and the time until managers noticed a change."""
+def _extract_node_facts(view: _HistoryWindow) -> Iterator[tuple[tuple[str, Kind], Value]]:
+    """Yield facts about node states, leader elections and failure detection times."""
     paths: dict[str, list[str]] = {}
-    for change in _without_brief_states(view.history.nodes):
+    for change in _drop_brief_states(view.history.nodes):
         if view.within(change.t) and change.t > view.start:
             paths.setdefault(change.node, []).append(change.status)
             if change.node in view.touched:
-                yield from _detection_time(view, change.node, change.status, change.t)
+                yield from _compute_detection_time(view, change.node, change.status, change.t)
     counts = Counter(
         (
             f"the node of '{view.touched[node][-1]}'" if node in view.touched else "another node",
@@ -343,7 +359,7 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
     )
     for (who, path), count in sorted(counts.items()):
         yield (f"{who} becomes {path}", "count"), count
-    changes = [t for t in _election_times(view.history) if view.start < t <= view.end]
+    changes = [t for t in _list_election_times(view.history) if view.start < t <= view.end]
     yield ("leaders elected", "count"), len(changes)
     if changes:
         # If all managers were down, every election timer starts after an engine's boot time.
@@ -353,17 +369,22 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
         yield ("until there was a new leader", kind), changes[-1] - view.start
 
 
-def _election_times(history: History) -> Iterator[float]:
-    """Return when leaders were elected. One that `swarm init` makes counts from the command's
-    answer, so that it belongs to that command's phase however slowly the engine answers."""
+def _list_election_times(history: History) -> Iterator[float]:
+    """Yield the times of leader elections.
+
+    The election caused by `swarm init` is dated at the command's response, so that it belongs to
+    that command's phase however slowly the engine responds.
+    """
     inits = [step for step in history.steps if step.verb == "init"]
     for t, _ in history.leaders:
-        yield next((one.t + one.took for one in inits if one.t <= t <= one.effect), t)
+        yield next((init.t + init.took for init in inits if init.t <= t <= init.effect), t)
 
 
-def _without_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:
-    """Leave out a state that a node had only for a moment, at first or between two times of another
-    state. A recording may miss it, for example when a node joins or finds a new leader at once."""
+def _drop_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:
+    """Drop node states that were too short for polling to observe reliably.
+
+    Such states occur, for example, when a node joins or finds a new leader immediately.
+    """
     kept: dict[str, list[NodeChange]] = {}
     for change in changes:
         own = kept.setdefault(change.node, [])
@@ -371,13 +392,15 @@ def _without_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:
             own.pop()
         if not own or own[-1].status != change.status:
             own.append(change)
-    return sorted((change for own in kept.values() for change in own), key=lambda one: one.t)
+    return sorted(
+        (change for own in kept.values() for change in own), key=lambda node_change: node_change.t
+    )
 
 
-def _detection_time(
-    view: _View, node: str, status: str, t: float
+def _compute_detection_time(
+    view: _HistoryWindow, node: str, status: str, t: float
 ) -> Iterator[tuple[tuple[str, Kind], Value]]:
-    """Return the time from a step that concerned a node until its state changed."""
+    """Return the delay between a fault or command on a node and the node's status change."""
     steps = [step for step in view.history.steps if step.subject == node and step.t <= t]
     if steps:
         # the boot time of an engine depends on its machine

@@ -17,15 +17,18 @@ from simswarm.live.compare.steps import Step
 
 ENDED = frozenset({"complete", "shutdown", "failed", "rejected", "remove", "orphaned"})
 STOPPING = frozenset({"shutdown", "remove"})
-"""Desired states of a task that should end."""
+"""The desired states which mean that a task has been asked to stop."""
 UPDATE_IN_PROGRESS = frozenset({"updating", "rollback_started"})
 Source = Literal["simulated", "recorded", "live", "docker"]
-"""The origin of a run: `live` is simswarm's nodes in real time, `docker` Docker's own swarm."""
+"""The kind of run that a history comes from.
+
+`live` means simswarm's nodes running in real time, and `docker` means real Docker Swarm.
+"""
 
 
 @dataclass(frozen=True)
 class TaskChange:
-    """The state of a task from `t` on."""
+    """A change of a task's state at time `t`."""
 
     t: float
     state: str
@@ -34,12 +37,12 @@ class TaskChange:
     exit: int | None = None
     node: str = ""
     late: float = 0.0
-    """The change may have happened up to this many seconds earlier, as polling saw it late."""
+    """The maximum polling delay in seconds: the change may have happened this much earlier."""
 
 
 @dataclass(frozen=True)
 class TaskHistory:
-    """One task, from its creation."""
+    """The state changes of one task, from its creation to its deletion."""
 
     service: str
     slot: str
@@ -52,7 +55,7 @@ class TaskHistory:
 
     @cached_property
     def node(self) -> str:
-        """The task's node; empty if it never had one."""
+        """The node to which the task was assigned; empty if it was never assigned."""
         return next((change.node for change in self.changes if change.node), "")
 
     @cached_property
@@ -66,17 +69,17 @@ class TaskHistory:
         return self.changes[max(0, bisect_right(self._times, t) - 1)]
 
     def first(self, *states: str) -> float | None:
-        """Return when the task first had one of these states."""
+        """Return the time at which the task first entered any of `states`, or None if never."""
         return next((change.t for change in self.changes if change.state in states), None)
 
     @property
     def running(self) -> float | None:
-        """The time at which it started running."""
+        """The time at which the task started running, if it did."""
         return self.first("running")
 
     @property
     def ended(self) -> float | None:
-        """The time at which it ended."""
+        """The time at which the task reached a terminal state, if it did."""
         return self.first(*ENDED)
 
     @property
@@ -85,17 +88,17 @@ class TaskHistory:
 
     @property
     def stop_requested(self) -> float | None:
-        """The time at which its desired state became one that stops it."""
+        """The time at which the task's desired state became `shutdown` or `remove`."""
         return None if self._stop is None else self._stop.t
 
     @property
     def earliest_stop_request(self) -> float | None:
-        """The earliest time at which it may have been told to stop."""
+        """The earliest possible time of the stop request, allowing for polling delay."""
         return None if self._stop is None else self._stop.t - self._stop.late
 
     @property
     def start_requested(self) -> float | None:
-        """The time at which its desired state became `running`, if it was created with `ready`."""
+        """The time at which the task's desired state changed from `ready` to `running`, if any."""
         if not self.changes or self.changes[0].desired != "ready":
             return None
         return next((change.t for change in self.changes if change.desired == "running"), None)
@@ -103,7 +106,7 @@ class TaskHistory:
 
 @dataclass(frozen=True)
 class NodeChange:
-    """The state of a node from `t` on."""
+    """A change of a node's status at time `t`."""
 
     t: float
     node: str
@@ -113,7 +116,7 @@ class NodeChange:
 
 @dataclass(frozen=True)
 class UpdateChange:
-    """The state of a service's update from `t` on."""
+    """A change of a service's update status at time `t`."""
 
     t: float
     service: str
@@ -138,16 +141,16 @@ class History:
     """(t, node, label, value)."""
     networks: Networks = field(default_factory=Networks)
     clients: frozenset[str] = frozenset()
-    """Services that may stand for a recording's clients: global ones, and sources of traffic."""
+    """The services that may act as clients in a recording: global services and traffic sources."""
     source: Source = "simulated"
 
     @property
-    def is_played(self) -> bool:
-        """True if simswarm has played a scenario in real time for this run."""
+    def is_real_time(self) -> bool:
+        """True if the run was executed in real time, on simswarm's nodes or on Docker Swarm."""
         return self.source in ("live", "docker")
 
     def leader(self, t: float) -> str:
-        """Return the leader at a time, as far as known."""
+        """Return the last known Raft leader at time `t`."""
         return next((name for at, name in reversed(self.leaders) if at <= t), "")
 
     def role(self, node: str, t: float) -> str:
@@ -156,29 +159,28 @@ class History:
             return "leader"
         return "manager" if node in self.managers else "worker"
 
-    def statuses(self, t: float) -> dict[str, str]:
-        """Return every node's state at a time."""
+    def get_node_statuses(self, t: float) -> dict[str, str]:
+        """Return the status of every node at time `t`."""
         return {change.node: change.status for change in self.nodes if change.t <= t}
 
-    def nodes_by_label(self, t: float) -> dict[str, frozenset[str]]:
-        """Return the nodes by `label=value` at a time."""
-        held: dict[tuple[str, str], str] = {}
+    def group_nodes_by_label(self, t: float) -> dict[str, frozenset[str]]:
+        """Return the nodes grouped by their `label=value` pairs at time `t`."""
+        current: dict[tuple[str, str], str] = {}
         for at, node, label, value in self.labels:
             if at <= t and value is not None:
-                held[node, label] = value
+                current[node, label] = value
             elif at <= t:
-                held.pop((node, label), None)
-        found: dict[str, set[str]] = {}
-        for (node, label), value in held.items():
-            found.setdefault(f"{label}={value}", set()).add(node)
-        return {name: frozenset(nodes) for name, nodes in sorted(found.items())}
+                current.pop((node, label), None)
+        members: dict[str, set[str]] = {}
+        for (node, label), value in current.items():
+            members.setdefault(f"{label}={value}", set()).add(node)
+        return {name: frozenset(nodes) for name, nodes in sorted(members.items())}
 
 
-def leader_changes(seen: Iterable[tuple[float, str]]) -> Iterator[tuple[float, str]]:
-    """Return the sequence of leaders as seen from outside: the re-election of the same manager
-    doesn't show."""
+def leader_changes(elections: Iterable[tuple[float, str]]) -> Iterator[tuple[float, str]]:
+    """Yield the changes of leader, omitting re-elections of the same manager."""
     leader = ""
-    for t, node in seen:
+    for t, node in elections:
         if node != leader:
             leader = node
             yield t, node

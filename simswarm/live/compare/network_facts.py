@@ -1,4 +1,4 @@
-"""Extracts the facts of one phase about names, gossip members and requests.
+"""Extract DNS, gossip membership and request metrics from one phase of a run.
 
 Each change in a host's view is timed from its cause: the task started, was told to stop or ended,
 or a fault hit one of the two hosts. Changes with the same cause give a median and a 90th
@@ -24,22 +24,24 @@ from simswarm.live.compare.history import History, TaskHistory
 from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import Phase
 from simswarm.live.compare.steps import FAULTS, Step
-from simswarm.live.compare.tolerances import BLUR
+from simswarm.live.compare.tolerances import TIME_PRECISION
 from simswarm.report.knowledge import Periods
 
 FAILED_REQUESTS = "failed requests"
-SPREAD = 2.0
-"""Seconds after a task's start or end in which a host may not have heard of it yet."""
+PROPAGATION_SECONDS = 2.0
+"""Seconds that a task's start or end may take to propagate to all hosts."""
 
 
-class _Cause(NamedTuple):
+class _DnsChangeCause(NamedTuple):
     t: float
     text: str
     kind: Kind = "timer"
 
 
-def as_observed(history: History, reference: History) -> History:
-    """Reduce a run to what was observed of the reference, with requests at the reference's rate.
+def restrict_to_observed(history: History, reference: History) -> History:
+    """Filter a run's network observations to those that the reference run also has.
+
+    Request counts are scaled to the request rate of the reference run.
 
     Services that stand for the reference's clients are left out.
     """
@@ -62,8 +64,8 @@ def as_observed(history: History, reference: History) -> History:
     return replace(history, steps=steps, tasks=tasks, networks=networks)
 
 
-def unobserved(history: History, reference: History) -> Iterator[str]:
-    """Describe what was observed of the reference, but not of this run."""
+def describe_missing_observations(history: History, reference: History) -> Iterator[str]:
+    """Describe the observations that the reference has and this run is missing."""
     own, theirs = history.networks, reference.networks
     for name in sorted(theirs.watched.keys() - own.watched.keys()):
         yield f"names of {name} were recorded, not simulated (it needs a network, and gossip)"
@@ -71,12 +73,12 @@ def unobserved(history: History, reference: History) -> Iterator[str]:
         yield f"requests to {name} were recorded, not simulated (add `traffic`)"
 
 
-def network_facts(history: History, phase: Phase, end: float) -> Facts:
-    """Return the facts of a phase until `end`."""
+def extract_network_facts(history: History, phase: Phase, end: float) -> Facts:
+    """Return the DNS, gossip and request metrics of a phase, measured up to time `end`."""
     delays: dict[Name, list[float]] = {}
-    for name, t, since in (*_name_changes(history, phase), *_member_changes(history)):
+    for name, t, since in (*_list_dns_changes(history, phase), *_list_membership_changes(history)):
         # A prompt change belongs to the phase of its cause, even if the next one has begun.
-        if phase.start <= (since if t - since < SPREAD else t) < end:
+        if phase.start <= (since if t - since < PROPAGATION_SECONDS else t) < end:
             delays.setdefault(name, []).append(t - since)
     found: Facts = {}
     for name, values in delays.items():
@@ -84,23 +86,25 @@ def network_facts(history: History, phase: Phase, end: float) -> Facts:
         found[Name(name.subject, f"{name.what}, 90th percentile", name.kind)] = sorted(values)[
             9 * (len(values) - 1) // 10
         ]
-    found.update(wrong_names(history, end))
-    found.update(_stops(history, phase.start, end))
-    found.update(_failed_requests(history, phase.start, end))
+    found.update(count_wrong_dns_records(history, end))
+    found.update(_extract_stop_orderings(history, phase.start, end))
+    found.update(_count_failed_requests(history, phase.start, end))
     return found
 
 
 def is_network_settled(history: History, end: float) -> bool:
-    """Return True if all names are right and requests succeed, so that waiting changes no fact."""
+    """Return True if all DNS records are correct and no request has failed recently."""
     failures = (t for requests in history.networks.requests.values() for t in requests.failed)
-    return not wrong_names(history, end) and not any(end - SPREAD <= t < end for t in failures)
+    return not count_wrong_dns_records(history, end) and not any(
+        end - PROPAGATION_SECONDS <= t < end for t in failures
+    )
 
 
-def wrong_names(history: History, end: float) -> Counter[Name]:
-    """Count the pairs of host and task for which the host's answer has been wrong for a while."""
+def count_wrong_dns_records(history: History, end: float) -> Counter[Name]:
+    """Count the (host, task) pairs with a stale or missing DNS record after propagation."""
     wrong: Counter[Name] = Counter()
     t = nextafter(end, 0)  # The next phase's step happens at `end`.
-    networks, earlier = history.networks, t - SPREAD
+    networks, earlier = history.networks, t - PROPAGATION_SECONDS
     for task in history.tasks:
         listed = networks.listed.get(task.id, {})
         crashes = [
@@ -120,81 +124,92 @@ def wrong_names(history: History, end: float) -> Counter[Name]:
     return wrong
 
 
-def _name_changes(history: History, phase: Phase) -> Iterator[tuple[Name, float, float]]:
-    """Yield for each change of an answer its fact, its time, and the time of its cause."""
+def _list_dns_changes(history: History, phase: Phase) -> Iterator[tuple[Name, float, float]]:
+    """Yield (metric name, time of the change, time of its cause) for each DNS change."""
     networks = history.networks
     for task in history.tasks:
         for host, watched in networks.watched.get(task.service, {}).items():
             listed = networks.listed.get(task.id, {}).get(host, Periods())
             where = "its own host" if host == task.node else "other hosts"
             for t in listed.starts:
-                causes = [_Cause(start, "a client's start", "work") for start in watched.starts]
+                causes = [
+                    _DnsChangeCause(start, "a client's start", "work") for start in watched.starts
+                ]
                 causes = [cause for cause in causes if cause.t <= t]
                 if task.running is not None:
-                    causes.append(_Cause(task.running, "the task ran"))
+                    causes.append(_DnsChangeCause(task.running, "the task ran"))
                 # A node that was cut off also accuses others, whose names then vanish and return.
-                cause = max([*causes, *_faults(history, None, t)])
+                cause = max([*causes, *_list_faults(history, None, t)])
                 what = f"name appears on {where} after {cause.text}"
                 yield Name(task.service, what, cause.kind), t, cause.t
             for t in filter(watched.covers, listed.ends):
-                cause = _why_gone(history, phase, task, host, t)
+                cause = _find_removal_cause(history, phase, task, host, t)
                 what = f"name vanishes on {where} after {cause.text}"
                 yield Name(task.service, what, cause.kind), t, cause.t
 
 
-def _stops(history: History, start: float, end: float) -> Facts:
-    """Return the services whose tasks lost their names clearly before their containers ended."""
+def _extract_stop_orderings(history: History, start: float, end: float) -> Facts:
+    """Return the services whose tasks were removed from DNS well before their containers exited."""
     found: Facts = {}
     for task in history.tasks:
         died = history.networks.died.get(task.id, inf)
         ends = history.networks.listed.get(task.id, {}).get(task.node, Periods()).ends
         is_watched = task.service in history.networks.watched
-        if is_watched and ends and start <= ends[-1] < died - BLUR and died < end:
+        if is_watched and ends and start <= ends[-1] < died - TIME_PRECISION and died < end:
             name = Name(task.service, "the name vanished / the container ended", "order")
             found[name] = "the name vanished before the container ended"
     return found
 
 
-def _why_gone(history: History, phase: Phase, task: TaskHistory, host: str, t: float) -> _Cause:
-    """Return a fault of this phase, else the first reason that the task gives."""
-    faults = [one for one in _faults(history, (host, task.node), t) if one.t >= phase.start]
+def _find_removal_cause(
+    history: History, phase: Phase, task: TaskHistory, host: str, t: float
+) -> _DnsChangeCause:
+    """Return the cause of a DNS record's removal: a fault in this phase, or the task's end."""
+    faults = [
+        fault for fault in _list_faults(history, (host, task.node), t) if fault.t >= phase.start
+    ]
     if faults:
         return max(faults)
     died = history.networks.died.get(task.id, inf)
     cause = min(
-        _Cause(died, "the container's end"), _Cause(task.stop_requested or inf, "the order to stop")
+        _DnsChangeCause(died, "the container's end"),
+        _DnsChangeCause(task.stop_requested or inf, "the order to stop"),
     )
-    return cause if cause.t <= t + history.precision else _last_step(history, t)
+    return cause if cause.t <= t + history.precision else _find_last_step(history, t)
 
 
-def _last_step(history: History, t: float) -> _Cause:
-    """Return the reference for a change without a direct cause."""
+def _find_last_step(history: History, t: float) -> _DnsChangeCause:
+    """Return the last command or fault before `t`, which is the default cause of a change."""
     times = [step.effect for step in history.steps if step.effect <= t]
-    return _Cause(max(times, default=0.0), "the last step")
+    return _DnsChangeCause(max(times, default=0.0), "the last step")
 
 
-def _faults(history: History, nodes: tuple[str, str] | None, t: float) -> Iterator[_Cause]:
-    """Yield the faults until `t` on a host and the node that it sees; None: on all nodes."""
+def _list_faults(
+    history: History, nodes: tuple[str, str] | None, t: float
+) -> Iterator[_DnsChangeCause]:
+    """Yield the faults up to time `t` on the given two nodes, or on any node if None."""
     for step in history.steps:
         if step.verb in FAULTS.values() and step.t <= t and (not nodes or step.subject in nodes):
-            yield _fault(step)
+            yield _build_fault_cause(step)
 
 
-def _fault(step: Step) -> _Cause:
+def _build_fault_cause(step: Step) -> _DnsChangeCause:
     # The boot time of an engine depends on its machine.
-    return _Cause(step.t, f"'{step.verb}'", "work" if step.verb == "boot" else "timer")
+    return _DnsChangeCause(step.t, f"'{step.verb}'", "work" if step.verb == "boot" else "timer")
 
 
-def _member_changes(history: History) -> Iterator[tuple[Name, float, float]]:
-    """Yield the same for each member that a host drops from its gossip group, or has back."""
+def _list_membership_changes(history: History) -> Iterator[tuple[Name, float, float]]:
+    """Yield (metric name, time of the change, time of its cause) for gossip membership changes."""
     for (host, member), absent in history.networks.absent.items():
         for verb, times in (("drops a node", absent.starts), ("has a node back", absent.ends)):
             for t in times:
-                cause = max(_faults(history, (host, member), t), default=_last_step(history, t))
+                cause = max(
+                    _list_faults(history, (host, member), t), default=_find_last_step(history, t)
+                )
                 yield Name("swarm", f"gossip {verb} after {cause.text}", cause.kind), t, cause.t
 
 
-def _failed_requests(history: History, start: float, end: float) -> Facts:
+def _count_failed_requests(history: History, start: float, end: float) -> Facts:
     found: Facts = {}
     for service, requests in history.networks.requests.items():
         steps = [step for step in history.steps if step.subject == service and step.effect < end]
@@ -202,17 +217,18 @@ def _failed_requests(history: History, start: float, end: float) -> Facts:
             continue
         since = start
         if created := [step for step in steps if step.verb == "create" and step.effect >= start]:
-            since = _started(history, service, created[-1].t, end)
+            since = _compute_ready_time(history, service, created[-1].t, end)
         if since < end:
             count = sum(since <= t < end for t in requests.failed)
             found[Name(service, FAILED_REQUESTS, "count")] = round(count * requests.weight)
     return found
 
 
-def _started(history: History, service: str, created: float, end: float) -> float:
-    """Return when every client may know the first task of each slot of a new service.
+def _compute_ready_time(history: History, service: str, created: float, end: float) -> float:
+    """Return the time by which all clients can resolve the first tasks of a new service.
 
-    Tasks and clients that haven't started by `end` are left out. Without any task it is `inf`.
+    Tasks and clients that haven't started by `end` are ignored. Return `inf` if no task has
+    started.
     """
     by_slot: dict[str, float] = {}
     for task in history.tasks:
@@ -222,4 +238,4 @@ def _started(history: History, service: str, created: float, end: float) -> floa
         return inf
     clients = history.networks.watched.get(service, {}).values()
     starts = [client.starts[0] for client in clients if client.starts and client.starts[0] < end]
-    return max([*by_slot.values(), *starts]) + SPREAD
+    return max([*by_slot.values(), *starts]) + PROPAGATION_SECONDS

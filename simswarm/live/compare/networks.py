@@ -1,4 +1,4 @@
-"""Reads what clients and gossip saw from a trace.
+"""Extract DNS responses, gossip membership and failed requests from a trace.
 
 A recording has one client on every host, which looks names up and sends requests. In a simulation
 each node on a service's network stands for such a client.
@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from simswarm.report.knowledge import Knowledge, Periods, Record
+from simswarm.report.knowledge import Periods, Record, TaskListings
 from simswarm.swarm.node.networks import INGRESS
 
 BY_LABEL = "*"
-"""Stands for the service of requests to a label. They are taken to go to one at a time."""
+"""The dictionary key for requests that are addressed to a label selector.
+
+A selector is assumed to match only one service at a time.
+"""
 
 
 @dataclass(frozen=True)
@@ -21,32 +24,35 @@ class Requests:
     """The requests to one service."""
 
     rate: float
-    """Per second, of all clients together."""
+    """Requests per second, summed over all clients."""
     failed: tuple[float, ...]
-    """The times at which failed ones were sent."""
+    """The send times of the failed requests."""
     weight: float = 1.0
-    """The number of the other side's requests that each one stands for."""
+    """The factor that scales these requests to the request rate of the reference run."""
 
 
 @dataclass(frozen=True)
 class Networks:
-    """Names, gossip members and requests of one run; empty if they weren't observed."""
+    """The network observations of one run: DNS records, gossip membership and requests.
+
+    A field is empty if the run didn't observe that kind of data.
+    """
 
     watched: dict[str, dict[str, Periods]] = field(default_factory=dict)
-    """By service and host: the host's answers are known."""
+    """The periods in which DNS responses were observed, by service and host."""
     listed: dict[str, dict[str, Periods]] = field(default_factory=dict)
-    """By task and host: the task's address is in the answer."""
+    """The periods in which a task's address was in the DNS response, by task and host."""
     absent: dict[tuple[str, str], Periods] = field(default_factory=dict)
-    """By host and node: the host has dropped the node from its gossip group."""
+    """The periods in which a host's gossip group excluded a node, by (host, node)."""
     died: dict[str, float] = field(default_factory=dict)
-    """By task: the end of its container."""
+    """The time at which each task's container exited, by task id."""
     requests: dict[str, Requests] = field(default_factory=dict)
-    """By service."""
+    """The requests to each service, by service name."""
 
 
-def traced_networks(records: Sequence[Record], rates: Mapping[str, float]) -> Networks:
-    """Read the records of a trace. `rates`: requests per second by service."""
-    knowledge = Knowledge(records)
+def extract_network_observations(records: Sequence[Record], rates: Mapping[str, float]) -> Networks:
+    """Extract the network observations from a trace; `rates` has requests/s by service."""
+    knowledge = TaskListings(records)
     found = Networks(died=knowledge.ended)
     had_address: set[tuple[str, str]] = set()
     for task in knowledge.tasks.values():

@@ -1,9 +1,9 @@
-"""Aligns the steps of two runs and groups them into phases.
+"""Align the steps (commands and faults) of two runs, and group the steps into phases.
 
 A phase is a group of steps in quick succession, and everything until the next group. Steps match by
 verb and subject, in their order: services by name, nodes by their role at that moment (leader,
-manager, worker). A step that some recorded run lacks doesn't begin a phase. Steps that only one
-side has are reported.
+manager, worker). A step that some recorded run doesn't have doesn't begin a phase. Steps that only
+one side has are reported.
 """
 
 from __future__ import annotations
@@ -18,59 +18,59 @@ from simswarm.live.compare.steps import Step
 from simswarm.swarm.base.errors import ScenarioError
 
 PAUSE = 1.0
-"""Seconds without a step after which a new phase begins."""
-MOST_STEPS = 1_000
+"""The minimum gap in seconds between two commands or faults that starts a new phase."""
+MAX_STEPS = 1_000
 Key = tuple[str, str]
 
 
 @dataclass(frozen=True)
 class Phase:
-    """One phase of one run."""
+    """A time interval of a run that begins with a group of closely spaced commands or faults."""
 
     title: str
     start: float
     last: float
-    """The time of its last step."""
+    """The time of the last command or fault in the phase."""
     end: float
 
 
 @dataclass(frozen=True)
 class SharedSteps:
-    """The steps that all recorded runs have."""
+    """The commands and faults that occur in all compared runs."""
 
     keys: tuple[Key, ...]
     opens: tuple[int, ...]
     """Indexes of the keys that begin a phase."""
     titles: tuple[str, ...]
-    """One title per phase, in the words of the first recorded run."""
+    """The title of each phase, taken from the commands of the first recorded run."""
 
 
-def keys(history: History) -> list[Key]:
-    """Return a key for each step that doesn't depend on the names of nodes."""
-    return [_key(history, step) for step in history.steps]
+def build_step_keys(history: History) -> list[Key]:
+    """Return a matching key for each command or fault; the keys don't depend on node names."""
+    return [_build_step_key(history, step) for step in history.steps]
 
 
-def shared_steps(recorded: Sequence[History], simulated: Sequence[History]) -> SharedSteps:
-    """Return the steps that all runs of both sides share, and where phases begin.
+def find_shared_steps(recorded: Sequence[History], simulated: Sequence[History]) -> SharedSteps:
+    """Return the commands and faults common to all runs, with the phase boundaries.
 
     Raises:
         ScenarioError: the runs have no step in common, so they can't be compared.
     """
     for history in (*recorded, *simulated):
-        if len(history.steps) > MOST_STEPS:
+        if len(history.steps) > MAX_STEPS:
             raise ScenarioError(
                 f"{history.name} has {len(history.steps):,} steps (faults, commands, services); "
-                f"runs of up to {MOST_STEPS:,} can be compared"
+                f"runs of up to {MAX_STEPS:,} can be compared"
             )
-    shared = keys(recorded[0])
+    shared = build_step_keys(recorded[0])
     for history in (*recorded[1:], *simulated):
-        shared = _common(shared, keys(history))
+        shared = _longest_common_subsequence(shared, build_step_keys(history))
         if not shared:
             raise ScenarioError(
                 f"{recorded[0].name} and {history.name} can't be compared: no step (fault, "
                 "command, new service) happens in both; compare runs of the same scenario"
             )
-    placed = [_placed(history, shared) for history in recorded]
+    placed = [_find_steps_by_keys(history, shared) for history in recorded]
     opens = [
         number
         for number in range(len(shared))
@@ -83,23 +83,24 @@ def shared_steps(recorded: Sequence[History], simulated: Sequence[History]) -> S
     return SharedSteps(tuple(shared), tuple(opens), tuple(titles))
 
 
-def differing(recorded: Sequence[History], simulated: History) -> tuple[list[Key], list[Key]]:
-    """Return the steps that only the recorded runs have, and those that only the simulated one
-    has."""
-    shared = reduce(_common, map(keys, recorded))
-    own = keys(simulated)
-    common = _common(shared, own)
-    anywhere = {key for history in recorded for key in keys(history)}
-    more = [key for key in _without(own, common) if key not in anywhere]
-    return _without(shared, common), more
+def find_unmatched_steps(
+    recorded: Sequence[History], simulated: History
+) -> tuple[list[Key], list[Key]]:
+    """Return the steps found only in the recorded runs, and those only in the simulated run."""
+    shared = reduce(_longest_common_subsequence, map(build_step_keys, recorded))
+    own = build_step_keys(simulated)
+    common = _longest_common_subsequence(shared, own)
+    anywhere = {key for history in recorded for key in build_step_keys(history)}
+    more = [key for key in _remove_subsequence(own, common) if key not in anywhere]
+    return _remove_subsequence(shared, common), more
 
 
 def split_into_phases(shared_steps: SharedSteps, history: History) -> tuple[History, list[Phase]]:
-    """Return the phases of a run, and the run with only the program's steps.
+    """Return a run's history filtered to `shared_steps`, and the phases of that history.
 
-    A phase ends at the next step, even if that is not part of the program.
+    A phase ends at the next step, even if that step is not shared.
     """
-    steps = _placed(history, shared_steps.keys)
+    steps = _find_steps_by_keys(history, shared_steps.keys)
     others = [step.t for step in history.steps if step not in steps]
     starts = [steps[number].effect for number in shared_steps.opens]
     lasts = [steps[number - 1].effect for number in (*shared_steps.opens[1:], len(steps))]
@@ -111,20 +112,20 @@ def split_into_phases(shared_steps: SharedSteps, history: History) -> tuple[Hist
     return replace(history, steps=tuple(steps)), [Phase(*part) for part in parts]
 
 
-def _key(history: History, step: Step) -> Key:
+def _build_step_key(history: History, step: Step) -> Key:
     if not step.on_node:
         return step.verb, step.subject
     role = history.role(step.subject, step.t) if step.subject else "swarm"
     return step.verb, f"a {role}"
 
 
-def _placed(history: History, wanted: Sequence[Key]) -> list[Step]:
-    """Return the run's steps with these keys, in order."""
-    own = iter(zip(keys(history), history.steps, strict=True))
+def _find_steps_by_keys(history: History, wanted: Sequence[Key]) -> list[Step]:
+    """Return the run's commands and faults that have the `wanted` keys, in order."""
+    own = iter(zip(build_step_keys(history), history.steps, strict=True))
     return [next(step for have, step in own if have == key) for key in wanted]
 
 
-def _common(a: Sequence[Key], b: Sequence[Key]) -> list[Key]:
+def _longest_common_subsequence(a: Sequence[Key], b: Sequence[Key]) -> list[Key]:
     """Return the longest common subsequence."""
     lengths = [[0] * (len(b) + 1)]
     for left in a:
@@ -145,7 +146,7 @@ def _common(a: Sequence[Key], b: Sequence[Key]) -> list[Key]:
     return found[::-1]
 
 
-def _without(keys: Sequence[Key], common: Sequence[Key]) -> list[Key]:
+def _remove_subsequence(keys: Sequence[Key], common: Sequence[Key]) -> list[Key]:
     left = list(common)
     found = []
     for key in keys:
@@ -156,8 +157,8 @@ def _without(keys: Sequence[Key], common: Sequence[Key]) -> list[Key]:
     return found
 
 
-def phase_title(phase: str) -> str:
-    """Return a phase's commands without irrelevant flags."""
+def format_phase_title(phase: str) -> str:
+    """Format a phase's commands as a title, omitting irrelevant flags."""
     for flag in (" --detach", " --no-resolve-image", " --update-monitor 1s"):
         phase = phase.replace(flag, "")
     return phase if len(phase) <= 100 else phase[:97] + "…"

@@ -1,4 +1,4 @@
-"""Reads the histories of real and simulated runs, and adapts a scenario to a real run."""
+"""Read the histories of real and simulated runs, and adapt a scenario to a real run."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from dataclasses import replace
 import msgspec
 
 from simswarm.live.compare.history import History, Source
-from simswarm.live.compare.tolerances import BLUR
+from simswarm.live.compare.tolerances import TIME_PRECISION
 from simswarm.live.compare.traced import USED_KINDS, read_trace
 from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import require_swarm
+from simswarm.runner.runner import require_supported_scenario
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.worlds.sim.machine.images import entry_name
+from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 
-def of_bundle(bundle: Bundle) -> History:
+def read_bundle_history(bundle: Bundle) -> History:
     """Read the history of the run in a bundle.
 
     Raises:
@@ -31,33 +31,41 @@ def of_bundle(bundle: Bundle) -> History:
     if problem := bundle.integrity_problem:
         raise ScenarioError(f"{bundle.path} can't be used as evidence: {problem}; repeat the run")
     scenario = load_locked(bundle.lock)
-    require_swarm(scenario)
+    require_supported_scenario(scenario)
     try:
         end = float(bundle.result["simulated_seconds"])
         history = read_trace(bundle.path.name, bundle.records(), end, scenario)
-        source = source_of(bundle.result)
+        source = get_run_kind(bundle.result)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         raise ScenarioError(
-            f"{bundle.path}: can't be compared, a part is damaged ({error!r})"
+            f"{bundle.path}: can't be compared, the bundle is damaged ({error!r})"
         ) from None
-    return history if source == "simulated" else replace(history, source=source, precision=BLUR)
+    return (
+        history
+        if source == "simulated"
+        else replace(history, source=source, precision=TIME_PRECISION)
+    )
 
 
-def source_of(result: Json) -> Source:
-    """Return the origin of the run that has this result."""
+def get_run_kind(result: Json) -> Source:
+    """Return the kind of run that produced a result: simulated, live or docker."""
     if "live" not in result:
         return "simulated"
     return "docker" if result["live"].get("kind") == "docker" else "live"
 
 
-def as_it_ran(scenario: Scenario, result: Json, histories: Iterable[History]) -> Scenario:
-    """Return a scenario with the conditions of a real run, so that its simulation is comparable.
+def adapt_scenario_to_real_run(
+    scenario: Scenario, result: Json, histories: Iterable[History]
+) -> Scenario:
+    """Return a copy of a scenario with its settings adjusted to match a real run.
+
+    This makes a simulation of the scenario comparable with that run.
 
     Random faults are those of the run's seed. In hosts, nodes also gossip, the engine has the
     version that ran, and no image is pulled.
 
     Args:
-        scenario: as it is written.
+        scenario: the scenario as the user wrote it.
         result: the result of the real run.
         histories: real runs, which name the images of their tasks.
     """
@@ -70,26 +78,28 @@ def as_it_ran(scenario: Scenario, result: Json, histories: Iterable[History]) ->
     used += [spec.task.container.image for stack in scenario.all_stacks for spec in stack.services]
     images = dict(scenario.images)
     for name in (*scenario.images, *used):
-        entry = entry_name(name, images)
+        entry = find_matching_image_name(name, images)
         image = images.get(entry, scenario.image(entry))
         if image.pull != "missing":
             images[entry] = image.model_copy(update={"pull": Fixed(0)})
-    events = tuple(map(_without_pulls, scenario.events))
+    events = tuple(map(_zero_pull_times, scenario.events))
     return scenario.model_copy(update={"cluster": cluster, "images": images, "events": events})
 
 
-def _without_pulls(event: Event) -> Event:
+def _zero_pull_times(event: Event) -> Event:
     action = event.action
     if not isinstance(action, actions.ChangeImages):
         return event
     images = {
-        name: one if one.pull in (None, "missing") else one.model_copy(update={"pull": Fixed(0)})
-        for name, one in action.images.items()
+        name: change
+        if change.pull in (None, "missing")
+        else change.model_copy(update={"pull": Fixed(0)})
+        for name, change in action.images.items()
     }
     return event.model_copy(update={event.verb: action.model_copy(update={"root": images})})
 
 
-def of_run(run: Run) -> History:
+def read_run_history(run: Run) -> History:
     """Read the history of a simulated run."""
     decode = msgspec.json.Decoder().decode
     records = (decode(record.line()) for record in run.records if record.kind in USED_KINDS)

@@ -1,4 +1,4 @@
-"""Translates docker commands and faults into steps, so that different sources can be compared.
+"""Normalize docker commands and faults into `Step` records that can be compared across runs.
 
 A step has a verb and a subject: the name of a service or node. Options are left out; if they
 differ, the effects show it. Changes of labels are not steps: they have no effect by themselves, and
@@ -20,14 +20,13 @@ FAULTS = {
     "sigcont": "resume",
     "swarm join": "join",
 }
-"""The start of a fault's description in recordings → its verb."""
+"""Maps the prefix of a fault's description in a recording to the step's verb."""
 NODE_VERBS = {"promote": "promote", "demote": "demote", "rm": "remove node"}
 SERVICE_VERBS = {"update": "update", "rollback": "roll back", "rm": "remove"}
 END_CONTAINER = "end a container"
-"""The verb for a container that is ended from outside the swarm."""
-ANSWER = 0.25
-"""Maximum time in seconds from a command's effect to its answer: 0.21 s in 102 recorded
-commands."""
+"""The `Step.verb` value for a container that is terminated from outside the swarm."""
+MAX_RESPONSE_DELAY = 0.25
+"""Upper bound in seconds from a command's effect to its response (0.21 s in 102 samples)."""
 
 
 @dataclass(frozen=True)
@@ -37,29 +36,28 @@ class Step:
     t: float
     verb: str
     subject: str
-    """A service or a node."""
+    """The name of the service or node that the command or fault targets."""
     words: str
-    """The original text."""
+    """The original text of the command or fault."""
     on_node: bool = False
     took: float = 0.0
-    """Seconds until the command was answered."""
+    """The command's response time in seconds."""
 
     @property
     def effect(self) -> float:
-        """The time at which the step took effect: on a busy machine, a command needs some time to
-        arrive."""
-        return max(self.t, self.t + self.took - ANSWER)
+        """The estimated time at which the step took effect, allowing for slow delivery."""
+        return max(self.t, self.t + self.took - MAX_RESPONSE_DELAY)
 
 
-def of_fault(t: float, action: str, host: str) -> Step:
+def build_fault_step(t: float, action: str, host: str) -> Step:
     """Return the step for a recorded fault."""
     lower = action.lower()
     verb = next((verb for start, verb in FAULTS.items() if lower.startswith(start)), lower)
     return Step(t, verb, host, action, on_node=True)
 
 
-def steps_of_command(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:
-    """Return the steps for a docker command; none for one that only reads or sets labels."""
+def parse_command_steps(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:
+    """Parse a docker command into `Step` records; read-only and label commands produce none."""
     try:
         words = shlex.split(line)
     except ValueError:
@@ -74,10 +72,14 @@ def steps_of_command(t: float, line: str, host: str = "", took: float = 0.0) -> 
     match kind:
         case "service":
             return [
-                Step(t, action, name, text, False, took) for action, name in _service(verb, rest)
+                Step(t, action, name, text, False, took)
+                for action, name in _parse_service_command(verb, rest)
             ]
         case "node":
-            return [Step(t, action, name, text, True, took) for action, name in _node(verb, rest)]
+            return [
+                Step(t, action, name, text, True, took)
+                for action, name in _parse_node_command(verb, rest)
+            ]
         case "swarm" if verb in ("leave", "join", "init"):
             return [Step(t, verb, host, text, True, took)]
         case "swarm" if verb in ("update", "ca"):
@@ -85,12 +87,12 @@ def steps_of_command(t: float, line: str, host: str = "", took: float = 0.0) -> 
     return []
 
 
-def label_changes(line: str) -> Iterator[tuple[str, str, str | None]]:
-    """Return (node, label, value) for a `node update`; None: the label was removed."""
+def parse_label_changes(line: str) -> Iterator[tuple[str, str, str | None]]:
+    """Yield (node, label, value) for a `node update`; the value is None for a removal."""
     words = shlex.split(line) if line.count("'") % 2 == 0 and line.count('"') % 2 == 0 else []
     if "node" not in words or "update" not in words:
         return
-    for flag, value in _flags(words):
+    for flag, value in _parse_flags(words):
         if flag == "--label-add":
             key, _, text = value.partition("=")
             yield words[-1], key, text
@@ -98,35 +100,37 @@ def label_changes(line: str) -> Iterator[tuple[str, str, str | None]]:
             yield words[-1], value, None
 
 
-def _service(verb: str, rest: list[str]) -> Iterator[tuple[str, str]]:
+def _parse_service_command(verb: str, rest: list[str]) -> Iterator[tuple[str, str]]:
     if verb == "create":
-        yield from (("create", value) for flag, value in _flags(rest) if flag == "--name")
+        yield from (("create", value) for flag, value in _parse_flags(rest) if flag == "--name")
     elif verb == "scale":
-        yield from (("scale", word.partition("=")[0]) for word in _plain(rest))
+        yield from (("scale", word.partition("=")[0]) for word in _get_positional_arguments(rest))
     elif verb == "rm":
-        yield from (("remove", word) for word in _plain(rest))
+        yield from (("remove", word) for word in _get_positional_arguments(rest))
     elif verb in SERVICE_VERBS and rest:
         yield SERVICE_VERBS[verb], rest[-1]
 
 
-def _node(verb: str, rest: list[str]) -> Iterator[tuple[str, str]]:
+def _parse_node_command(verb: str, rest: list[str]) -> Iterator[tuple[str, str]]:
     if verb == "update":
-        for flag, value in _flags(rest):
+        for flag, value in _parse_flags(rest):
             if flag == "--availability":
                 yield {"drain": "drain", "pause": "pause"}.get(value, "activate"), rest[-1]
             elif flag == "--role":
                 yield "promote" if value == "manager" else "demote", rest[-1]
     elif verb in NODE_VERBS:
-        yield from ((NODE_VERBS[verb], word) for word in _plain(rest))
+        yield from ((NODE_VERBS[verb], word) for word in _get_positional_arguments(rest))
 
 
-def _flags(rest: list[str]) -> Iterator[tuple[str, str]]:
+def _parse_flags(rest: list[str]) -> Iterator[tuple[str, str]]:
     for number, word in enumerate(rest):
         if word.startswith("--"):
             flag, equals, value = word.partition("=")
-            yield flag, value if equals else rest[number + 1] if number + 1 < len(rest) else ""
+            if not equals and number + 1 < len(rest):
+                value = rest[number + 1]
+            yield flag, value
 
 
-def _plain(rest: list[str]) -> list[str]:
+def _get_positional_arguments(rest: list[str]) -> list[str]:
     """Return the words that are not flags."""
     return [word for word in rest if not word.startswith("-")]

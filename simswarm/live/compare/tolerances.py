@@ -1,8 +1,8 @@
-"""States how far a real value may lie outside the simulated interval and still agree with it.
+"""Tolerances for comparing a measured value with the interval of simulated values.
 
-A machine makes things late, hardly ever early, so there is more room above than below. Each bound
-also gets a share of its own value, because a long time is a chain of steps that are each late.
-`docs/how-to/validate.md` has the reasons for the numbers.
+Machine load delays events but hardly ever speeds them up, so the upper margin is larger than the
+lower one. Each bound is also widened by a fraction of its value, because a long duration is a chain
+of steps that are each delayed. `docs/how-to/validate.md` explains the numbers.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 POLL = 2.0
 """Maximum number of seconds between two polls on a busy machine."""
-BLUR = 0.5
+TIME_PRECISION = 0.5
 """Precision in seconds: polling every 0.2 s on a busy machine."""
 SHARE = 0.1
 ROUNDING = 1e-6
@@ -19,33 +19,39 @@ ROUNDING = 1e-6
 
 @dataclass(frozen=True)
 class Tolerance:
-    """The room around an interval: absolute in the value's unit, plus a share of each bound."""
+    """The margins around an interval: absolute amounts, plus a fraction of each bound."""
 
     below: float = 0.0
     above: float = 0.0
     share: float = 0.0
 
     def widen(self, low: float, high: float) -> tuple[float, float]:
-        """Return the lowest and the highest value that agree with an interval."""
+        """Return the interval from `low` to `high`, widened by this tolerance."""
         return low - self.below - self.share * abs(low), high + self.above + self.share * abs(high)
 
     def allows(self, value: float, low: float, high: float) -> bool:
-        """Return True if a value agrees with an interval."""
+        """Return True if `value` is between `low` and `high`, within this tolerance."""
         lowest, highest = self.widen(low, high)
         return lowest - ROUNDING <= value <= highest + ROUNDING
 
 
 EXACT = Tolerance()
-TIMER = Tolerance(BLUR, 2 * BLUR, SHARE)
-"""For seconds that managers wait. On a busy machine both ends may be seen `BLUR` late."""
-WORK = Tolerance(BLUR, TIMER.above + 1.0, SHARE)
-"""For seconds that may include the start of a container, which is about 1 s slower on a busy
-machine than the simulation assumes (`start took` in `results/fidelity.md`)."""
+TIMER = Tolerance(TIME_PRECISION, 2 * TIME_PRECISION, SHARE)
+"""The tolerance for measured manager timeouts, whose start and end may be observed late."""
+WORK = Tolerance(TIME_PRECISION, TIMER.above + 1.0, SHARE)
+"""The tolerance for durations that may include starting a container.
+
+On a busy machine, a start is about 1 s slower than the simulation assumes (see `start took` in
+`results/fidelity.md`).
+"""
 LATENCY = Tolerance(0.05, 0.05, SHARE)
-"""For the seconds that a request takes. A live process counts as slow only after 50 ms."""
+"""The tolerance for request latency. A live process is considered slow only after 50 ms."""
 
 
-def request_tolerance(per_second: float) -> Tolerance:
-    """Return the tolerance for failed requests: an outage may be as much longer or shorter as a
-    timer, and `per_second` more requests fail in each second of it."""
+def build_request_tolerance(per_second: float) -> Tolerance:
+    """Return the tolerance for the number of failed requests at a given request rate.
+
+    An outage's duration may deviate as much as a timer, and `per_second` requests fail in each
+    second of it.
+    """
     return Tolerance(TIMER.below * per_second, TIMER.above * per_second, SHARE)

@@ -1,4 +1,4 @@
-"""Converts the trace of a run, simulated or live, into a history."""
+"""Convert the trace of a run, simulated or live, into a history."""
 
 from __future__ import annotations
 
@@ -13,8 +13,13 @@ from simswarm.live.compare.history import (
     UpdateChange,
     leader_changes,
 )
-from simswarm.live.compare.networks import BY_LABEL, traced_networks
-from simswarm.live.compare.steps import END_CONTAINER, Step, label_changes, steps_of_command
+from simswarm.live.compare.networks import BY_LABEL, extract_network_observations
+from simswarm.live.compare.steps import (
+    END_CONTAINER,
+    Step,
+    parse_command_steps,
+    parse_label_changes,
+)
 from simswarm.report import knowledge
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
@@ -36,11 +41,11 @@ USED_KINDS = frozenset(
         *knowledge.KINDS,
     }
 )
-"""The kinds of records that are used."""
+"""The kinds of trace records that a history is built from."""
 
 
 def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scenario) -> History:
-    """Return the history in trace records.
+    """Build a run's `History` from its trace records.
 
     Args:
         name: the name of the run.
@@ -48,7 +53,7 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
         end: when the run ended.
         scenario: the scenario that was run.
     """
-    seen = [record for record in records if record["kind"] in USED_KINDS]
+    relevant = [record for record in records if record["kind"] in USED_KINDS]
     initial_labels = [
         (0.0, node, key, value)
         for node, own in scenario.cluster.nodes.items()
@@ -58,18 +63,18 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
     for flow in scenario.traffic:
         to = flow.to.name if isinstance(flow.to, Named) else BY_LABEL
         rates[to] = rates.get(to, 0.0) + SECOND / flow.rate.interval
-    tasks = tuple(_tasks(seen))
-    calls = [record for record in seen if record["kind"] == "call" and not record.get("error")]
-    roles = [record for record in seen if record["kind"] == "node.role"]
-    leads = [record for record in seen if record["kind"] == "raft.role"]
+    tasks = tuple(_extract_task_histories(relevant))
+    calls = [record for record in relevant if record["kind"] == "call" and not record.get("error")]
+    roles = [record for record in relevant if record["kind"] == "node.role"]
+    leads = [record for record in relevant if record["kind"] == "raft.role"]
     return History(
         name=name,
-        steps=tuple(sorted(_steps(seen), key=lambda step: step.t)),
+        steps=tuple(sorted(_extract_steps(relevant), key=lambda step: step.t)),
         tasks=tasks,
-        nodes=tuple(_nodes(seen)),
+        nodes=tuple(_extract_node_changes(relevant)),
         updates=tuple(
             UpdateChange(record["t"], record["service"], record["to"], record["message"])
-            for record in seen
+            for record in relevant
             if record["kind"] == "service.update" and record["to"]
         ),
         leaders=tuple(
@@ -80,20 +85,27 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
             + [lead["node"] for lead in leads]
         ),
         end=end,
-        networks=traced_networks(seen, rates),
+        networks=extract_network_observations(relevant, rates),
         clients=frozenset(
             [flow.source for flow in scenario.traffic]
             + [task.service for task in tasks if not task.slot.isdigit()]
         ),
         labels=(
             *initial_labels,
-            *((call["t"], *change) for call in calls for change in label_changes(call["method"])),
+            *(
+                (call["t"], *change)
+                for call in calls
+                for change in parse_label_changes(call["method"])
+            ),
         ),
     )
 
 
-def _steps(records: Iterable[Record]) -> Iterator[Step]:
-    """Return the commands and faults. A command counts from its first attempt, as in recordings."""
+def _extract_steps(records: Iterable[Record]) -> Iterator[Step]:
+    """Return the commands and faults in a trace.
+
+    A retried command gets the timestamp of its first attempt, as it does in recordings.
+    """
     groups: dict[Any, list[str]] = {}
     tried: dict[str, float] = {}
     for record in records:
@@ -103,7 +115,7 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
             began = tried.setdefault(line, round(t - float(record.get("duration") or 0), 6))
             if not record.get("error"):
                 del tried[line]
-                steps = steps_of_command(began, line, record["target"] or "", t - began)
+                steps = parse_command_steps(began, line, record["target"] or "", t - began)
                 yield from (step for step in steps if step.verb != "create")
         elif kind == "service.spec" and record["action"] == "create":
             # created by a command, or by the scenario's own stack
@@ -127,15 +139,15 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
                 yield Step(t, "reconnect", node, f"reconnect {node}", on_node=True)
 
 
-def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
+def _extract_task_histories(records: Iterable[Record]) -> Iterator[TaskHistory]:
     by_task: dict[str, list[Record]] = {}
     for record in records:
         if record["kind"] in ("task.state", "task.message", "task.removed"):
             by_task.setdefault(record["task"], []).append(record)
-    for seen in by_task.values():
+    for task_records in by_task.values():
         changes = []
-        gone, first, desired, exit = None, seen[0], "running", None
-        for record in seen:
+        gone, first, desired, exit = None, task_records[0], "running", None
+        for record in task_records:
             if record["kind"] == "task.removed":
                 gone = record["t"]
                 continue
@@ -152,7 +164,7 @@ def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
             )
 
 
-def _nodes(records: Iterable[Record]) -> Iterator[NodeChange]:
+def _extract_node_changes(records: Iterable[Record]) -> Iterator[NodeChange]:
     for record in records:
         if record["kind"] == "node.state":
             yield NodeChange(record["t"], record["subject"], record["to"], record["message"])

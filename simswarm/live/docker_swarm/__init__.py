@@ -1,6 +1,6 @@
-"""Docker's own swarm on the hosts of a live swarm, behind the interface of a world.
+"""Run scenarios on Docker's own swarm mode, behind the same interface as the simulated world.
 
-`world` boots and crashes the engines. `translation` turns the requests of docker commands into
-those of the Engine API. `polling` watches the leader, `history` turns what it sees into changes
-and records, and `limits` lists what can't be done or observed.
+`world` boots and crashes the engines. `translation` converts the requests of docker commands into
+Engine API requests. `polling` polls the leader, `history` converts its snapshots into changes and
+trace records, and `limits` lists the features that are unsupported or unobservable.
 """

@@ -17,10 +17,10 @@ from collections.abc import Container, Iterator, Sequence
 from operator import itemgetter
 from typing import NamedTuple
 
-from simswarm.docker.api import answers
+from simswarm.docker.api import responses
 from simswarm.docker.api.object_json import Json
 from simswarm.live.docker_swarm.translation import Directory
-from simswarm.swarm.agent.container import data_fields
+from simswarm.swarm.agent.container import build_data_trace_fields
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
@@ -45,38 +45,38 @@ from simswarm.worlds.live.network_names import with_scenario_name
 Record = tuple[str, tuple[tuple[str, Field], ...]]
 """The kind and the fields of a trace record."""
 TRANSACTION: Duration = MILLISECOND
-"""Objects that were written within this time count as written together."""
+"""The time window within which object writes are treated as a single transaction."""
 
 
 class Snapshot(NamedTuple):
-    """The answers of a leader, in the order in which they were read."""
+    """The leader's Engine API responses, in the order in which they were read."""
 
     tasks: list[Json]
     services: list[Json]
     nodes: list[Json]
     networks: list[Json] | None = None
-    """None, as `cluster`, if it wasn't read."""
+    """The networks; None, like `cluster`, if this poll didn't read them."""
     cluster: Json | None = None
 
     @property
     def version(self) -> int:
         """The version of the newest object."""
-        return max(map(_version, (*self.tasks, *self.services, *self.nodes)), default=0)
+        return max(map(_get_object_version, (*self.tasks, *self.services, *self.nodes)), default=0)
 
 
 class Commit(NamedTuple):
-    """Changes that happened together."""
+    """A group of store changes that Docker's swarm wrote together."""
 
     at: Instant | None
-    """On the leader's wall clock; None: at some time before the snapshot."""
+    """The commit time on the leader's wall clock, or None if the time is unknown."""
     version: int
-    """The highest version so far."""
+    """The highest object version observed so far."""
     changes: tuple[Change, ...]
     records: tuple[Record, ...]
 
 
 class History:
-    """The objects of a swarm as they were seen last."""
+    """The last observed state of a swarm's objects, against which snapshots are diffed."""
 
     def __init__(self, directory: Directory) -> None:
         self.index = 0
@@ -95,7 +95,7 @@ class History:
         return found if isinstance(found, kind) else None
 
     def observe(self, kind: str, **fields: Field) -> None:
-        """Add a record to the present commit."""
+        """Add a trace record to the commit that is being built."""
         self._records.append((kind, tuple(fields.items())))
 
     @property
@@ -104,53 +104,57 @@ class History:
         return [name for name, _ in self._members.values()]
 
     def follow(self, snapshot: Snapshot) -> list[Commit]:
-        """Return the differences from the last snapshot, in order."""
-        changed = {item.id: item for item in self._changed(snapshot)}
+        """Diff a snapshot against the previous one, and return the changes as ordered commits."""
+        changed = {item.id: item for item in self._find_changed_objects(snapshot)}
         written: list[StoredObject] = [*changed.values()]
-        for task in self._changed_tasks(snapshot, changed):
-            written += [task] if task.id in self._objects else [_as_created(task), task]
-            self._record_data(task, changed)
-        gone = self._gone(snapshot)
-        batches = _batches(written, self._objects)
+        for task in self._find_changed_tasks(snapshot, changed):
+            written += [task] if task.id in self._objects else [_to_initial_task_state(task), task]
+            self._record_task_local_data_use(task, changed)
+        gone = self._find_removed_objects(snapshot)
+        batches = _group_by_transaction(written, self._objects)
         # A new service or node may have the name of a removed one.
         first = batches[0][0] if batches else None
-        commits = [self._remove(first, [item for item in gone if not isinstance(item, Task)])]
-        commits += [self._write(at, items) for at, items in batches]
-        self._follow_members(snapshot.nodes)
-        commits.append(self._remove(None, [item for item in gone if isinstance(item, Task)]))
+        commits = [
+            self._remove_objects(first, [item for item in gone if not isinstance(item, Task)])
+        ]
+        commits += [self._write_objects(at, items) for at, items in batches]
+        self._update_raft_members(snapshot.nodes)
+        commits.append(
+            self._remove_objects(None, [item for item in gone if isinstance(item, Task)])
+        )
         return [commit for commit in commits if commit.changes or commit.records]
 
-    def _record_data(self, task: Task, changed: dict[str, StoredObject]) -> None:
-        """Record the data of its node that a newly placed task uses, ahead of its start."""
+    def _record_task_local_data_use(self, task: Task, changed: dict[str, StoredObject]) -> None:
+        """Record which node-local data a newly scheduled task will use, before the task starts."""
         known = self.get(Task, task.id)
         node = changed.get(task.node_id) or self._objects.get(task.node_id)
         if (known is None or not known.node_id) and isinstance(node, Node) and node.description:
             with contextlib.suppress(InvalidSpec):  # Docker rejects such a task.
-                if data := data_fields(task, node.description):
+                if data := build_data_trace_fields(task, node.description):
                     self.observe("task.data", **data)
 
     def _is_known(self, item: Json) -> bool:
         known = self._objects.get(item["ID"])
-        return known is not None and known.meta.version == _version(item)
+        return known is not None and known.meta.version == _get_object_version(item)
 
-    def _changed(self, snapshot: Snapshot) -> Iterator[StoredObject]:
+    def _find_changed_objects(self, snapshot: Snapshot) -> Iterator[StoredObject]:
         """Yield the new and changed objects, except tasks."""
         if snapshot.cluster is not None and not self._is_known(snapshot.cluster):
-            yield answers.read_cluster(snapshot.cluster)
+            yield responses.read_cluster(snapshot.cluster)
         for item in snapshot.networks or ():
             if item["Scope"] == "swarm" and item["Driver"] and item["Id"] not in self._objects:
-                yield answers.read_network(with_scenario_name(item))
+                yield responses.read_network(with_scenario_name(item))
         for item in snapshot.nodes:
             if not self._is_known(item) and (item.get("Description") or {}).get("Hostname"):
                 yield self._directory.read_node(item)
         for item in snapshot.services:
             if not self._is_known(item):
-                yield answers.read_service(item)
+                yield responses.read_service(item)
 
-    def _changed_tasks(
+    def _find_changed_tasks(
         self, snapshot: Snapshot, changed: dict[str, StoredObject]
     ) -> Iterator[Task]:
-        """Yield the new and changed tasks. One keeps the endpoint that its service had at first."""
+        """Yield the new and changed tasks. A task keeps its service's original endpoint."""
         unnamed = {item["ID"] for item in snapshot.nodes} - changed.keys() - self._objects.keys()
         for item in snapshot.tasks:
             if self._is_known(item) or item.get("NodeID") in unnamed:
@@ -158,12 +162,14 @@ class History:
             known = self.get(Task, item["ID"])
             service = changed.get(item["ServiceID"]) or self._objects.get(item["ServiceID"])
             if known is not None:
-                yield replace(answers.read_task(item, known.service_name), endpoint=known.endpoint)
+                yield replace(
+                    responses.read_task(item, known.service_name), endpoint=known.endpoint
+                )
             elif isinstance(service, Service):
                 endpoint = replace(service.endpoint or Endpoint(), spec=service.spec.endpoint)
-                yield replace(answers.read_task(item, service.spec.name), endpoint=endpoint)
+                yield replace(responses.read_task(item, service.spec.name), endpoint=endpoint)
 
-    def _gone(self, snapshot: Snapshot) -> list[StoredObject]:
+    def _find_removed_objects(self, snapshot: Snapshot) -> list[StoredObject]:
         present = {item["ID"] for item in (*snapshot.tasks, *snapshot.services, *snapshot.nodes)}
         present |= {item["Id"] for item in snapshot.networks or ()}
         unread = Cluster if snapshot.networks is not None else (Cluster, Network)
@@ -173,23 +179,23 @@ class History:
             if id not in present and not isinstance(item, unread)
         ]
 
-    def _write(self, at: Instant, items: Sequence[StoredObject]) -> Commit:
+    def _write_objects(self, at: Instant, items: Sequence[StoredObject]) -> Commit:
         changes: list[Change] = []
         for item in items:
             old, self._objects[item.id] = self._objects.get(item.id), item
             changes.append(Created(item) if old is None else Updated(item, old))
             self.index = max(self.index, item.meta.version)
-        return self._commit(at, changes)
+        return self._build_commit(at, changes)
 
-    def _remove(self, at: Instant | None, items: Sequence[StoredObject]) -> Commit:
-        return self._commit(at, [Deleted(self._objects.pop(item.id)) for item in items])
+    def _remove_objects(self, at: Instant | None, items: Sequence[StoredObject]) -> Commit:
+        return self._build_commit(at, [Deleted(self._objects.pop(item.id)) for item in items])
 
-    def _commit(self, at: Instant | None, changes: Sequence[Change]) -> Commit:
+    def _build_commit(self, at: Instant | None, changes: Sequence[Change]) -> Commit:
         self._tracer.on_changes(changes, self.index)
         records, self._records = tuple(self._records), []
         return Commit(at, self.index, tuple(changes), records)
 
-    def _follow_members(self, nodes: Sequence[Json]) -> None:
+    def _update_raft_members(self, nodes: Sequence[Json]) -> None:
         found = (self.get(Node, item["ID"]) for item in nodes if item.get("ManagerStatus"))
         members = {node.id: node for node in found if node is not None}
         for id in [id for id in self._members if id not in members]:
@@ -201,12 +207,12 @@ class History:
                 self.observe("raft.member", subject=name, raft_id=number, action="add")
 
 
-def _version(item: Json) -> int:
+def _get_object_version(item: Json) -> int:
     return int(item["Version"].get("Index", 0))
 
 
-def _as_created(task: Task) -> Task:
-    """Return a task as it began. Only a task of a global service or job has a node by then."""
+def _to_initial_task_state(task: Task) -> Task:
+    """Return a task in its initial state, in which only global tasks have a node."""
     at, is_job = task.meta.created_at, task.job_iteration is not None
     return replace(
         task,
@@ -218,7 +224,7 @@ def _as_created(task: Task) -> Task:
     )
 
 
-def _batches(
+def _group_by_transaction(
     written: Sequence[StoredObject], known: Container[str]
 ) -> list[tuple[Instant, list[StoredObject]]]:
     """Group new versions of objects by their transactions, in order of time.

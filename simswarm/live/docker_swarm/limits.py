@@ -1,10 +1,10 @@
-"""Lists what can't be done or observed in Docker's own swarm.
+"""Report the parts of a scenario that are unsupported or unobservable on Docker's own swarm.
 
-Observed are the leader's objects, the managers' roles and terms, containers, requests, and the
+simswarm observes the leader's objects, the managers' roles and terms, containers, requests, and the
 scenario's own faults and commands. An expectation that needs anything else is undecided, and an
-event that waits for it is refused.
+event that waits for anything else is refused.
 
-Not here: what no live swarm can do (`live/support.py`).
+The limits of all live swarms are checked in `live/support.py`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import assert_never
 from simswarm.files.yamltext import Path
 from simswarm.live.fault_support import Finding
 from simswarm.runner.expectations.checker import ExpectationChecker
-from simswarm.runner.expectations.checks import RaftStable
+from simswarm.runner.expectations.checks import RaftStabilityChecker
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.model import Scenario, actions, expect
 from simswarm.scenario.model.cluster import RaftTuning
@@ -30,7 +30,10 @@ UNOBSERVED_VARIABLES = (
     "gossip_deaths",
     "resolves",
 )
-"""Those of `nodes.NAME`. All others but `raft.snapshots` are observed."""
+"""The `nodes.NAME.*` condition variables that can't be observed on real Docker Swarm.
+
+The only other unobservable variable is `raft.snapshots`.
+"""
 NOT_OBSERVABLE = "not observable in Docker's swarm"
 FIXED_RAFT_SETTINGS = ("tick", "election_tick", "heartbeat_tick", "check_quorum", "pre_vote")
 _VARIABLE = re.compile(rf"\b({'|'.join(UNOBSERVED_VARIABLES)})\b")
@@ -44,15 +47,15 @@ _UNTRANSLATED = re.compile(
 # ── expectations ─────────────────────────────────────────────────────────────────────────────
 
 
-def unobserved_part(check: expect.Check) -> str:
-    """Name what an expectation needs and can't be observed; empty if there is nothing."""
+def describe_unobservable_state(check: expect.Check) -> str:
+    """Describe the unobservable state that an expectation needs; return "" if there is none."""
     match check:
         case expect.Exposure():
             return "the secrets and configs that a node holds"
         case expect.Raft(committed_lost=int()):
             return "the entries of Raft's log"
         case expect.Always(condition) | expect.Never(condition) | expect.Eventually(condition):
-            return _unobserved_variable(condition)
+            return _describe_unobservable_variable(condition)
         case (
             expect.Converged()
             | expect.LeaderElected()
@@ -69,7 +72,7 @@ def unobserved_part(check: expect.Check) -> str:
             assert_never(check)
 
 
-def _unobserved_variable(condition: Condition) -> str:
+def _describe_unobservable_variable(condition: Condition) -> str:
     # The text, because a condition may compute the path of a variable.
     if _SNAPSHOTS.search(condition.source):
         return "the managers' snapshots"
@@ -77,57 +80,66 @@ def _unobserved_variable(condition: Condition) -> str:
     return "" if found is None else f"the nodes' gossip ({found[1]})"
 
 
-def observing(checker: ExpectationChecker) -> ExpectationChecker:
-    """Return a checker, or if it needs what can't be observed, one that never passes."""
-    if not unobserved_part(checker.check):
+def restrict_to_observable(checker: ExpectationChecker) -> ExpectationChecker:
+    """Return a version of an expectation checker that is usable on real Docker Swarm.
+
+    A checker that needs unobservable state is replaced with one that never passes.
+    """
+    if not describe_unobservable_state(checker.check):
         return checker
     is_partly_observed = getattr(checker.check, "leader_changes", None) is not None
-    kind = _LeaderChangesOnly if is_partly_observed else _Unobservable
+    kind = _LeaderChangeLimitChecker if is_partly_observed else _AlwaysUndecidedChecker
     return kind(checker.view, checker.resolver, checker.expectation, checker.name)
 
 
-def _reason(checker: ExpectationChecker) -> str:
-    return f"{NOT_OBSERVABLE}: {unobserved_part(checker.expectation.check)}"
+def _format_unobservable_reason(checker: ExpectationChecker) -> str:
+    return f"{NOT_OBSERVABLE}: {describe_unobservable_state(checker.expectation.check)}"
 
 
-class _Unobservable(ExpectationChecker):
-    """An expectation that is undecided from the start."""
+class _AlwaysUndecidedChecker(ExpectationChecker):
+    """A checker that always reports `undecided`, because it needs unobservable state."""
 
     def observe(self, now: Instant) -> None:
         if self.verdict is None:
-            self.decide("undecided", None, _reason(self))
+            self.decide("undecided", None, _format_unobservable_reason(self))
 
     def finish(self, now: Instant) -> None:
         self.observe(now)
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
         return ()
 
-    def required_until(self) -> Instant | None:
+    def get_required_end_time(self) -> Instant | None:
         return None
 
 
-class _LeaderChangesOnly(RaftStable):
-    """A `raft` expectation with both limits: too many leader changes still fail it."""
+class _LeaderChangeLimitChecker(RaftStabilityChecker):
+    """A `raft` expectation checker that enforces only the limit on leader changes.
 
-    def _counted(self) -> list[tuple[int, int, str]]:
-        return super()._counted()[-1:]
+    The limit on lost log entries can't be checked on real Docker Swarm.
+    """
 
-    def missing(self) -> str:
-        return _reason(self)
+    def _count_against_limits(self) -> list[tuple[int, int, str]]:
+        return super()._count_against_limits()[-1:]
+
+    def explain_insufficient_data(self) -> str:
+        return _format_unobservable_reason(self)
 
 
 # ── before a run ─────────────────────────────────────────────────────────────────────────────
 
 
-def docker_findings(
+def check_docker_swarm_support(
     scenario: Scenario, services: Iterable[tuple[Path, ServiceSpec]]
 ) -> Iterator[Finding]:
-    """Yield what Docker's swarm can't do, or does differently; `services` are all that may run."""
-    yield from _events(scenario)
-    yield from _settings(scenario)
+    """Yield errors and warnings for features that Docker's swarm can't reproduce exactly.
+
+    `services` lists all services that the scenario may run.
+    """
+    yield from _check_events(scenario)
+    yield from _check_settings(scenario)
     for index, expectation in enumerate(scenario.expect):
-        if part := unobserved_part(expectation.check):
+        if part := describe_unobservable_state(expectation.check):
             message = f"{NOT_OBSERVABLE}, so an expectation will be undecided: {part}"
             yield "W401", ("expect", index, expectation.kind), message, ""
     for path, service in services:
@@ -140,24 +152,24 @@ def docker_findings(
             break
 
 
-def _events(scenario: Scenario) -> Iterator[Finding]:
+def _check_events(scenario: Scenario) -> Iterator[Finding]:
     for index, event in enumerate(scenario.events):
-        if event.when is not None and (part := _unobserved_variable(event.when)):
+        if event.when is not None and (part := _describe_unobservable_variable(event.when)):
             yield "E401", ("events", index, "when"), f"{NOT_OBSERVABLE}: {part}", "use a time"
         path: Path = ("events", index, event.verb)
         match event.action:
             case actions.Docker(command=line) if found := _UNTRANSLATED.match(line):
                 message = f"simswarm can't send '{found[1] or found[2]}' to Docker's swarm"
-                yield "E401", path, message, "run it by hand after simswarm live env"
+                yield "E401", path, message, "run the command manually after simswarm live env"
             case actions.Crash(containers="run"):
                 message = (
-                    "Docker's dockerd stops its containers when it is back, so 'containers: run' "
+                    "the real dockerd stops its containers when it restarts, so 'containers: run' "
                     "acts like 'stop'"
                 )
                 yield "W401", (*path, "containers"), message, ""
 
 
-def _settings(scenario: Scenario) -> Iterator[Finding]:
+def _check_settings(scenario: Scenario) -> Iterator[Finding]:
     cluster = scenario.cluster
     is_alone = cluster.managers == 1
     for name in FIXED_RAFT_SETTINGS:
@@ -165,12 +177,22 @@ def _settings(scenario: Scenario) -> Iterator[Finding]:
             continue
         path: Path = ("cluster", "raft", name)
         if is_alone:
-            yield "W401", path, f"Docker's Raft keeps its own '{name}'", ""
+            yield "W401", path, f"Docker's swarm ignores the Raft setting '{name}'", ""
         else:
-            yield "E402", path, f"Docker's Raft can't be given another '{name}'", "leave it out"
+            yield (
+                "E402",
+                path,
+                f"the Raft setting '{name}' can't be changed in Docker's swarm",
+                "leave it out",
+            )
     if cluster.log_drivers:
-        yield "E402", ("cluster", "log_drivers"), "the hosts have no plugins for logs", ""
+        yield (
+            "E402",
+            ("cluster", "log_drivers"),
+            "'log_drivers' is not supported: the hosts have no logging plugins",
+            "",
+        )
     for name, settings in cluster.nodes.items():
         if settings.platform is not None:
-            message = "in Docker's swarm each node reports the platform of its machine"
+            message = "'platform' can't be set, since Docker nodes report their real platform"
             yield "E402", ("cluster", "nodes", name, "platform"), message, "use a label"

@@ -2,12 +2,12 @@
 
     poll = the roles in the managers' logs ──> if one leads: its tasks, services and nodes
 
-Only the leader is asked, because it answers from its own store: other managers would wait for it.
+Only the leader is asked, because it responds from its own store: other managers would wait for it.
 Without a leader nothing can change.
 
 Invariants:
     I1. `observed_until` is the start of the last poll that has ended with a snapshot, or has found
-        that no running manager leads. So nothing is judged on older data.
+        that no running manager leads. So nothing is evaluated on stale data.
     I2. If no poll ends for `LONGEST_SILENCE`, the observation ends.
 """
 
@@ -23,23 +23,23 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.units import parse_rfc3339
 from simswarm.live.docker_swarm.history import History, Snapshot
 from simswarm.live.hosts.engine_api import EngineAPI
-from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, Unobserved
+from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, ObservationLostError
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.worlds.live.guest.orders import LoggedRole
+from simswarm.worlds.live.guest.commands import LoggedRole
 from simswarm.worlds.live.traces import Applied, Entry, Observed
 
 PERIOD: Duration = 250 * MILLISECOND
 URGENT_PERIOD: Duration = 100 * MILLISECOND
-"""The period while something waits for the observed time."""
+"""The shorter polling period, used while a scheduled callback is waiting for the next poll."""
 FULL_PERIOD: Duration = 2 * SECOND
-"""The period for what only commands change: networks, the cluster, and the roles of workers."""
-CATCHING_UP: Duration = 2 * SECOND
-"""For this time, a new leader that shows older objects than the last one isn't believed."""
+"""The polling period for state that only commands change: networks, cluster, worker roles."""
+CATCH_UP_PERIOD: Duration = 2 * SECOND
+"""The time after an election during which snapshots older than the last one are ignored."""
 
 
 class PolledNode(Protocol):
-    """A host with its dockerd."""
+    """The interface of a Docker node that `Poller` polls."""
 
     name: str
     api: EngineAPI
@@ -47,58 +47,61 @@ class PolledNode(Protocol):
     paused: bool
     is_starting: bool
     last_end: Instant
-    """The time at which its dockerd last ended."""
+    """The time at which the node's dockerd last exited."""
 
-    async def read_roles(self) -> tuple[LoggedRole, ...]:
-        """Return the roles that it has logged since the last call."""
+    async def read_raft_role_changes(self) -> tuple[LoggedRole, ...]:
+        """Return the Raft role changes that the node's dockerd has logged since the last call."""
 
-    def from_wall(self, at: Instant) -> Instant:
-        """Translate a time of its wall clock into one of the supervisor's monotonic clock."""
+    def convert_wall_time(self, at: Instant) -> Instant:
+        """Convert a time on the node's wall clock to the supervisor's monotonic clock."""
 
 
 @dataclass(eq=False, repr=False)
 class Poller:
-    """Polls one swarm. Times are those of the supervisor's monotonic clock."""
+    """Polls the state of a real Docker swarm. All times use the supervisor's monotonic clock."""
 
     _nodes: Mapping[str, PolledNode]
     _history: History
     _add: Callable[[str, Entry], None]
-    """Called with each entry and its node's name."""
+    """Callback that receives each trace entry and the name of its node."""
     _on_started: Callable[[str, Instant], None]
-    """Called when a node's dockerd has started, with the time of that."""
+    """Callback that is invoked with the start time when a node's dockerd has started."""
     _on_host_fault: Callable[[str], None]
     observed_until: Instant = field(default_factory=time.monotonic_ns)
     _roles: dict[str, tuple[Instant, LoggedRole]] = field(default_factory=dict)
-    """The last role of each node that has had one, and since when."""
+    """The latest Raft role of each node that has had one, with the time it was logged."""
     _term: int = 0
     """The term of the last snapshot."""
     _last_start: Instant = 0
     _last_end: Instant = 0
     _next_full: Instant = 0
     _wanted: Instant = 0
-    """Something waits for a poll that starts after this time."""
+    """The time of the latest `request_poll` call; a poll must start after it."""
     _polling: asyncio.Task[None] | None = None
     _snapshot: tuple[str, asyncio.Task[Snapshot]] | None = None
-    """The snapshot under way, and the node that is asked."""
+    """The name of the node being queried, and the task that takes the snapshot."""
     _failure: str = ""
 
-    def hurry(self, *, after_write: bool = False) -> None:
-        """Poll again without a pause, because an answer waits for the observed time."""
+    def request_poll(self, *, after_write: bool = False) -> None:
+        """Request an immediate poll, so that a pending response can be delivered sooner.
+
+        If `after_write` is true, the poll also reads the rarely changing objects, such as networks.
+        """
         self._wanted = time.monotonic_ns()
         if after_write:
             self._next_full = 0
 
-    def begin_anew(self) -> None:
+    def reset_term(self) -> None:
         """Accept leaders of lower terms, because a manager has created a new Raft group."""
         self._term = 0
 
-    def stop_asking(self, name: str) -> None:
-        """Give up a snapshot of a node that was crashed or paused."""
+    def cancel_snapshot(self, name: str) -> None:
+        """Cancel a pending snapshot request to a node that was crashed or paused."""
         if self._snapshot is not None and self._snapshot[0] == name:
             self._snapshot[1].cancel()
 
     def step(self, now: Instant, due: float) -> None:
-        """Start a poll if it is time. Nothing is scheduled before `due`.
+        """Start a poll if one is due. `due` is the time of the earliest scheduled callback.
 
         Raises:
             Unobserved: no poll has ended for too long.
@@ -107,7 +110,7 @@ class Poller:
             polled, self._polling = self._polling, None
             polled.result()
         if self._failure and now - self.observed_until > LONGEST_SILENCE:
-            raise Unobserved(f"{self._failure} for {LONGEST_SILENCE // SECOND} s")
+            raise ObservationLostError(f"{self._failure} for {LONGEST_SILENCE // SECOND} s")
         period = URGENT_PERIOD if self.observed_until < due <= now else PERIOD
         is_due = now - self._last_start >= period or self._wanted > self._last_start
         if self._polling is None and is_due:
@@ -127,9 +130,9 @@ class Poller:
         try:
             await asyncio.gather(*map(self._read_roles, asked))
         except Unavailable as error:
-            raise Unobserved(error.message) from None
-        leader = self._leader()
-        if leader is not None and not await self._follow(leader, is_full=is_full):
+            raise ObservationLostError(error.message) from None
+        leader = self._find_leader()
+        if leader is not None and not await self._record_leader_snapshot(leader, is_full=is_full):
             self._next_full = 0 if is_full else self._next_full
             return
         now = time.monotonic_ns()
@@ -139,17 +142,20 @@ class Poller:
         self.observed_until, self._failure = start, ""
 
     async def _read_roles(self, node: PolledNode) -> None:
-        for logged in await node.read_roles():
-            at, before = node.from_wall(parse_rfc3339(logged.time)), self._roles.get(node.name)
+        for logged in await node.read_raft_role_changes():
+            at, before = (
+                node.convert_wall_time(parse_rfc3339(logged.time)),
+                self._roles.get(node.name),
+            )
             if logged.role == "started":
                 self._on_started(node.name, at)
                 continue
             if not node.up and at > node.last_end > 0:
                 continue  # It was logged between the record of the crash and the crash itself.
             self._roles[node.name] = at, logged
-            self._add(node.name, _role_record(at, node.name, logged, before and before[1]))
+            self._add(node.name, _build_role_record(at, node.name, logged, before and before[1]))
 
-    def _leader(self) -> PolledNode | None:
+    def _find_leader(self) -> PolledNode | None:
         """Return the leader of the highest term, unless it is down or paused."""
         leaders = [
             (logged.term, name)
@@ -160,9 +166,9 @@ class Poller:
         leader = self._nodes[max(leaders)[1]] if leaders else None
         return None if leader is None or leader.paused else leader
 
-    async def _follow(self, leader: PolledNode, *, is_full: bool) -> bool:
-        """Add the changes that a leader shows; False if it gives no usable snapshot."""
-        self._failure = f"the leader {leader.name} has not answered"
+    async def _record_leader_snapshot(self, leader: PolledNode, *, is_full: bool) -> bool:
+        """Record the changes in the leader's snapshot; return False if it is unusable."""
+        self._failure = f"the leader {leader.name} has not responded"
         reading = asyncio.create_task(_take_snapshot(leader.api, is_full=is_full))
         self._snapshot = leader.name, reading
         await asyncio.wait([reading])
@@ -174,11 +180,13 @@ class Poller:
             return False
         now, (since, logged) = time.monotonic_ns(), self._roles[leader.name]
         is_behind = logged.term != self._term and snapshot.version < self._history.index
-        if is_behind and now - since < CATCHING_UP:
+        if is_behind and now - since < CATCH_UP_PERIOD:
             return False
         self._term, at = logged.term, since
         for commit in self._history.follow(snapshot):
-            at = now if commit.at is None else min(now, max(at, leader.from_wall(commit.at)))
+            at = (
+                now if commit.at is None else min(now, max(at, leader.convert_wall_time(commit.at)))
+            )
             self._add(leader.name, Applied(at, commit.version, commit.changes))
             for kind, fields in commit.records:
                 self._add(leader.name, Observed(at, kind, fields))
@@ -186,7 +194,10 @@ class Poller:
 
 
 async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
-    """Read tasks first, so that the causes of their changes are never missing."""
+    """Read a snapshot of the swarm's objects from the Engine API.
+
+    Tasks are read first, so the snapshot always includes the changes that caused a task to change.
+    """
     tasks = await api.get("/tasks")
     snapshot = Snapshot(tasks, *await asyncio.gather(api.get("/services"), api.get("/nodes")))
     if not is_full:
@@ -195,7 +206,9 @@ async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
     return snapshot._replace(networks=await api.get("/networks"), cluster=await api.get("/swarm"))
 
 
-def _role_record(at: Instant, name: str, logged: LoggedRole, before: LoggedRole | None) -> Observed:
+def _build_role_record(
+    at: Instant, name: str, logged: LoggedRole, before: LoggedRole | None
+) -> Observed:
     if logged.role == "stopped":
         return Observed(at, "node.manager", (("action", "stop"), ("raft_id", None)))
     previous = before.term if before is not None and before.role == logged.role else None

@@ -1,8 +1,8 @@
-"""Tells from the tasks of a service how long it takes to start, and if it fails at every start.
+"""Estimate a service's start time from its task history, and detect crash loops.
 
-A task has two times: its creation, and its last change of state. The time between them includes the
-wait for its predecessor and the restart delay, which are taken off here, and the wait for a node
-and the pull, which can't be.
+A task has two timestamps: its creation and its last state change. The interval between them
+includes the wait for its predecessor and the restart delay, which are subtracted here. It also
+includes the wait for a node and the image pull, which can't be separated.
 """
 
 from __future__ import annotations
@@ -20,57 +20,66 @@ from simswarm.swarm.manager.orchestrator.tasks import restart_delay
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
 from simswarm.swarm.model.versions import Rules
-from simswarm.worlds.sim.machine.health import first_health_result
+from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import CREATE_TIME
 
 LONGEST_START: Duration = 15 * MINUTE
-"""A task that took longer has probably waited for a node; one that lived longer had started."""
+"""The longest plausible task start time; longer measurements are treated as outliers."""
 SHORT_JOB: Duration = MINUTE
-"""A run waits for jobs of up to this length before it begins."""
+"""The maximum duration of a job that a run waits for before starting its timeline."""
 _START: Duration = 500 * MILLISECOND
-"""The guess for the start of a container, where only a longer time that includes it is known."""
+"""The assumed container start time, used when only a total that includes it is known."""
 _ENDED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
 
 
 class Measurement(NamedTuple):
-    """The behaviour that the tasks of a service have shown."""
+    """The timing and failure behavior of a service, as measured from its task history."""
 
     keys: Json
-    """Keys of the service's entry under `copy.services`."""
+    """The settings to write for this service in the scenario's `copy.services` section."""
     comment: str
     failure: str = ""
-    """The way in which every task ends, for a note; empty if they keep running or should end."""
+    """A description of how every task fails; empty if the tasks keep running or succeed."""
     is_image_missing: bool = False
     ends_soon: bool = False
-    """True if its tasks succeed within `SHORT_JOB`, and aren't restarted."""
+    """True if the service's tasks complete successfully within `SHORT_JOB` and aren't restarted."""
 
 
-def measure(spec: ServiceSpec, tasks: Sequence[Task], now: Instant, rules: Rules) -> Measurement:
-    """Measure a service by all its tasks. `spec` is the real one; `now` is the manager's time."""
-    times = _times_to_last_state(tasks)
+def measure_service(
+    spec: ServiceSpec, tasks: Sequence[Task], now: Instant, rules: Rules
+) -> Measurement:
+    """Estimate a service's timing and failure behavior from its task history.
+
+    `spec` is the service's spec in the real swarm, and `now` is the manager's current time.
+    """
+    times = _measure_times_to_last_state(tasks)
     current = [task for task in tasks if task.spec.container == spec.task.container]
     ended = [task for task in current if task.status.state in _ENDED]
     if is_job_spec(spec) and (done := [t for t in ended if t.status.state is TaskState.COMPLETE]):
-        lives = [times[task.id] for task in done]
-        comment = f"measured: {_took(lives)} to complete"
-        return Measurement({"job": _life(lives)}, comment, ends_soon=max(lives) <= SHORT_JOB)
-    lives = [times[task.id] for task in ended]
-    if ended and _always_ends(current, ended, max(lives), now):
-        return _ending(spec, max(ended, key=lambda task: task.meta.created_at), lives)
+        lifetimes = [times[task.id] for task in done]
+        comment = f"measured: {_format_time_range(lifetimes)} to complete"
+        return Measurement(
+            {"job": _format_lifetime(lifetimes)}, comment, ends_soon=max(lifetimes) <= SHORT_JOB
+        )
+    lifetimes = [times[task.id] for task in ended]
+    if ended and _is_always_short_lived(current, ended, max(lifetimes), now):
+        return _measure_termination(
+            spec, max(ended, key=lambda task: task.meta.created_at), lifetimes
+        )
     starts = [times[task.id] for task in tasks if is_running(task)]
     if usable := [time for time in starts if time <= LONGEST_START]:
-        return _starting(spec, usable, rules)
+        return _measure_startup(spec, usable, rules)
     reason = "its tasks seem to have waited for a node" if starts else "no task runs"
-    return Measurement({}, f"not measured, since {reason}: its times are guesses")
+    return Measurement({}, f"not measured, since {reason}: its times are assumptions")
 
 
 def is_running(task: Task) -> bool:
-    """True if a task runs, and should."""
+    """Return True if a task is running and has not been told to stop."""
     return task.status.state is TaskState.RUNNING and task.desired_state <= TaskState.RUNNING
 
 
-def _times_to_last_state(tasks: Sequence[Task]) -> dict[str, Duration]:
-    """Return by id the time from when a task was free to start until its last change of state."""
+def _measure_times_to_last_state(tasks: Sequence[Task]) -> dict[str, Duration]:
+    """Return, by task id, the time from each task's earliest possible start to its last state."""
     times, latest = {}, dict[tuple[int, str], Task]()
     for task in sorted(tasks, key=lambda task: task.meta.created_at):
         slot = task.slot, "" if task.slot else task.node_id
@@ -87,10 +96,10 @@ def _times_to_last_state(tasks: Sequence[Task]) -> dict[str, Duration]:
     return times
 
 
-def _always_ends(
+def _is_always_short_lived(
     tasks: Sequence[Task], ended: Sequence[Task], longest: Duration, now: Instant
 ) -> bool:
-    """True if tasks have ended soon after their start, and none has run for much longer."""
+    """Return True if a service's tasks consistently exit soon after they start."""
     ages = [now - task.status.timestamp for task in tasks if is_running(task)]
     if ages and (max(ages) > longest + SECOND or not all(map(_has_exited, ended))):
         return False
@@ -104,53 +113,58 @@ def _has_exited(task: Task) -> bool:
     return task.status.state is TaskState.COMPLETE or (is_failed and "unhealthy" not in error)
 
 
-def _ending(spec: ServiceSpec, last: Task, lives: Sequence[Duration]) -> Measurement:
-    """Describe a service whose tasks all end as the last one did."""
+def _measure_termination(
+    spec: ServiceSpec, last: Task, lifetimes: Sequence[Duration]
+) -> Measurement:
+    """Describe a service whose tasks all terminate in the same way as its last task."""
     error = printable(" ".join(last.status.error.split()))[:200]
     failure = f"fails at every start ({error})"
-    comment = f"measured: {plural(len(lives), 'task')} ended, the last with: {error}"
+    comment = f"measured: {plural(len(lifetimes), 'task')} ended, the last with: {error}"
     if _has_exited(last):
         code = (last.status.container and last.status.container.exit_code) or 0
-        keys = {"exit": {"after": _life(lives), "code": code % 256}}
-        comment = f"measured: {_took(lives)} to exit, the last with code {code}"
+        keys = {"exit": {"after": _format_lifetime(lifetimes), "code": code % 256}}
+        comment = f"measured: {_format_time_range(lifetimes)} to exit, the last with code {code}"
         if (spec.task.restart or RestartPolicy()).condition is RestartCondition.ANY or code:
             return Measurement(keys, comment, f"exits with code {code} after every start")
-        return Measurement(keys, comment, ends_soon=max(lives) <= SHORT_JOB)
+        return Measurement(keys, comment, ends_soon=max(lifetimes) <= SHORT_JOB)
     if "unhealthy" in error:
         return Measurement({"healthy": "never"}, comment, failure)
     step = "create" if last.status.state is TaskState.REJECTED else "start"
     return Measurement({step: "fail"}, comment, failure, error.startswith("No such image"))
 
 
-def _starting(spec: ServiceSpec, times: Sequence[Duration], rules: Rules) -> Measurement:
-    """Divide the usual time until a task runs between the start and the health check."""
+def _measure_startup(spec: ServiceSpec, times: Sequence[Duration], rules: Rules) -> Measurement:
+    """Split a service's typical startup time into container start time and health check time."""
     total, health = max(0, median_low(times) - CREATE_TIME), spec.task.container.health
-    comment = f"measured: {_took(times)} to run, with any pull"
+    comment = f"measured: {_format_time_range(times)} to run, including any image pull"
     if health is None or health.is_off:
-        return Measurement({"start": _rounded(total)}, comment)
+        return Measurement({"start": _format_rounded_duration(total)}, comment)
     # Find the last probe within that time; the program got ready between it and the one before.
-    before, passed = 0, first_health_result(health, 0, rules)[0]
+    before, passed = 0, predict_first_health_result(health, 0, rules)[0]
     while True:
-        later, is_healthy = first_health_result(health, passed + 1, rules)
+        later, is_healthy = predict_first_health_result(health, passed + 1, rules)
         if not is_healthy or later > total - _START / 5:
             break
         before, passed = passed, later
-    keys = {"start": _rounded(max(0, total - passed)), "listen": _rounded((before + passed) // 2)}
+    keys = {
+        "start": _format_rounded_duration(max(0, total - passed)),
+        "listen": _format_rounded_duration((before + passed) // 2),
+    }
     return Measurement(
-        keys, f"{comment}; guessed: it listens half an interval before it is healthy"
+        keys, f"{comment}; assumed: it listens half an interval before it is healthy"
     )
 
 
-def _life(times: Sequence[Duration]) -> str:
-    return _rounded(max(0, median_low(times) - CREATE_TIME - _START))
+def _format_lifetime(times: Sequence[Duration]) -> str:
+    return _format_rounded_duration(max(0, median_low(times) - CREATE_TIME - _START))
 
 
-def _took(times: Sequence[Duration]) -> str:
-    span = " to ".join(dict.fromkeys(map(_rounded, (min(times), max(times)))))
+def _format_time_range(times: Sequence[Duration]) -> str:
+    span = " to ".join(dict.fromkeys(map(_format_rounded_duration, (min(times), max(times)))))
     return f"{plural(len(times), 'task')} took {span}"
 
 
-def _rounded(time: Duration) -> str:
+def _format_rounded_duration(time: Duration) -> str:
     if time < 10 * SECOND:
         return f"{round(time / SECOND, 1):g}s"
     return format_duration(round(time / SECOND) * SECOND)

@@ -1,4 +1,4 @@
-"""Reads the objects of a running swarm from a manager."""
+"""Read the objects of a running swarm from a manager."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from docker.context.config import get_current_context_name
 
 from simswarm.docker.api.object_json import Json
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, context_variables
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, get_context_variables
 from simswarm.worlds.live.docker import connect
 
 
 class Snapshot(NamedTuple):
-    """The answers of a manager's Engine API."""
+    """The objects of a swarm, as returned by a manager's Engine API."""
 
     swarm: Json
     nodes: list[Json]
@@ -25,25 +25,25 @@ class Snapshot(NamedTuple):
     secrets: list[Json]
     configs: list[Json]
     tasks: Sequence[Json] = ()
-    """Those that have ended too, as far as the swarm keeps them."""
+    """All tasks, including the terminated tasks that the swarm still retains."""
     now: str = ""
-    """The manager's time, as in RFC 3339."""
+    """The manager's current time, in RFC 3339 format."""
 
 
 def read_swarm(context: str | None) -> Snapshot:
-    """Read the swarm of a Docker context; None: the one that `docker` would use.
+    """Read a snapshot of the swarm in a Docker context; None selects the current context.
 
     Raises:
-        Unavailable: the engine doesn't answer, or isn't a manager.
+        Unavailable: the engine doesn't respond, or isn't a manager.
     """
-    with closing(connect(_environment(context))) as client:
+    with closing(connect(_get_docker_environment(context))) as client:
         try:
             swarm, nodes, services = client.inspect_swarm(), client.nodes(), client.services()
             networks = {network["Id"]: network for network in client.networks()}
             for service in services:
-                for reference in _attachments(service["Spec"]):
+                for reference in _get_network_attachments(service["Spec"]):
                     if reference["Target"] not in networks:  # host and bridge have ids in a swarm
-                        networks |= _predefined(client)
+                        networks |= _fetch_predefined_networks(client)
             lists = list(networks.values()), client.secrets(), client.configs()
             tasks, now = client.tasks(), client.info()["SystemTime"]
         except OSError as error:
@@ -52,16 +52,16 @@ def read_swarm(context: str | None) -> Snapshot:
     return Snapshot(swarm, nodes, services, *lists, tasks, now)
 
 
-def _environment(context: str | None) -> Mapping[str, str]:
+def _get_docker_environment(context: str | None) -> Mapping[str, str]:
     if context is None and not os.environ.get("DOCKER_HOST"):
         context = os.environ.get("DOCKER_CONTEXT") or get_current_context_name()
-    return context_variables(context or DEFAULT_CONTEXT)
+    return get_context_variables(context or DEFAULT_CONTEXT)
 
 
-def _predefined(client: Any) -> Json:
+def _fetch_predefined_networks(client: Any) -> Json:
     found = (client.inspect_network(name, scope="swarm") for name in ("host", "bridge"))
     return {network["Id"]: network for network in found}
 
 
-def _attachments(spec: Json) -> list[Json]:
+def _get_network_attachments(spec: Json) -> list[Json]:
     return list(spec["TaskTemplate"].get("Networks") or spec.get("Networks") or ())

@@ -1,4 +1,4 @@
-"""Describes the services, networks, secrets and configs of a swarm as one stack file.
+"""Describe the services, networks, secrets and configs of a swarm as one stack file.
 
 Objects keep their full names and all their labels, because a scenario's own stack is deployed
 without a name. Each service is converted back as a deploy would, and what differs from its real
@@ -13,17 +13,17 @@ from collections.abc import Callable, Mapping
 from ipaddress import ip_network
 from typing import Any
 
-from simswarm.docker.api.answers import read_service_spec
 from simswarm.docker.api.object_json import Json, omit_empty
-from simswarm.docker.api.service_json import spec_json
+from simswarm.docker.api.responses import read_service_spec
+from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.compose.client import NEWEST_CLIENT
-from simswarm.docker.compose.copies import SPEC_KEY, patch_between
+from simswarm.docker.compose.copies import SPEC_KEY, compute_spec_patch
 from simswarm.docker.compose.loader import ComposeFile, load
 from simswarm.docker.compose.model import COPY_KEY, StackRefusal
-from simswarm.docker.compose.stack_services import service_specs
+from simswarm.docker.compose.stack_services import build_service_specs
 from simswarm.live.from_swarm.snapshot import Snapshot
-from simswarm.scenario.loading.write import as_file
-from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, hidden
+from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, redact_config_content
 from simswarm.scenario.redaction import redact
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
@@ -55,9 +55,9 @@ _RENAMED = {
     "SizeBytes": "size",
     "MaxReplicas": "max_replicas_per_node",
 }
-"""Keys of stack files that aren't the API's key in snake case."""
+"""The stack file keys that differ from the snake_case form of their Engine API field."""
 _HEALTH = "Test Interval Timeout Retries StartPeriod StartInterval"
-_NEEDED = "image networks secrets configs credential_spec"
+_REQUIRED_KEYS = "image networks secrets configs credential_spec"
 """The keys that `x-spec` can't replace, because they refer to other objects."""
 _POLICY = "Parallelism Delay FailureAction Monitor MaxFailureRatio Order"
 _CONTAINER = (
@@ -67,7 +67,7 @@ _CONTAINER = (
 
 
 class StackFile:
-    """The stack file of a snapshot, and the files that it names."""
+    """Generates a stack file, and the files that it references, from a snapshot of a swarm."""
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class StackFile:
         with_env: bool,
         with_configs: bool,
     ) -> None:
-        """`constraint` rewrites a constraint for the nodes of the copy."""
+        """Convert a snapshot; `constraint` rewrites a placement constraint for the copy."""
         self._snapshot, self._constraint, self._with_env = snapshot, constraint, with_env
         self.notes: list[str] = []
         self.networks = {
@@ -85,34 +85,36 @@ class StackFile:
             for item in snapshot.networks
             if item["Scope"] == "swarm" and not item.get("Ingress")
         }
-        """Those of the swarm, by id."""
+        """The swarm-scoped networks except ingress, by id."""
         self.files: dict[str, bytes] = {}
         """The contents of secrets and configs, by relative path."""
         self._declared: dict[str, Json] = {
             "networks": {
-                item["Name"]: _network(item, snapshot.swarm) for item in self.networks.values()
+                item["Name"]: _convert_network(item, snapshot.swarm)
+                for item in self.networks.values()
             },
             "volumes": {},
             "secrets": {
-                item["Spec"]["Name"]: self._secret(item["Spec"]) for item in snapshot.secrets
+                item["Spec"]["Name"]: self._convert_secret(item["Spec"])
+                for item in snapshot.secrets
             },
             "configs": {
-                item["Spec"]["Name"]: self._config(item["Spec"], is_shown=with_configs)
+                item["Spec"]["Name"]: self._convert_config(item["Spec"], is_shown=with_configs)
                 for item in snapshot.configs
             },
         }
         self.specs = {
-            service["ID"]: self._spec(service["Spec"])
+            service["ID"]: self._read_service_spec(service["Spec"])
             for service in sorted(snapshot.services, key=lambda item: item["Spec"]["Name"])
             if "ContainerSpec" in service["Spec"]["TaskTemplate"]
         }
         """The specs that the copy's services get, by their real ids."""
 
     def text(self, order: Callable[[ServiceSpec], bool]) -> str:
-        """Return the file. `order` is true for the services that are to be deployed last."""
+        """Render the stack file as YAML; services for which `order` returns True come last."""
         specs = sorted(self.specs.values(), key=order)
-        services = {spec.name: self._exact_service(spec) for spec in specs}
-        used = {one.target for spec in specs for one in spec.task.networks}
+        services = {spec.name: self._convert_service_losslessly(spec) for spec in specs}
+        used = {network.target for spec in specs for network in spec.task.networks}
         self.notes += [
             f"{item['Name']}: this {item['Driver']} network becomes an overlay network"
             for item in self.networks.values()
@@ -120,23 +122,23 @@ class StackFile:
         ]
         sections = {key: dict(sorted(items.items())) for key, items in self._declared.items()}
         stack = {COPY_KEY: True, "services": services, **omit_empty(**sections)}
-        return _HEAD + _quote_booleans(as_file(_escaped(stack)))
+        return _HEAD + _quote_booleans(format_scenario_data(_escape_dollar_signs(stack)))
 
-    def _secret(self, spec: Json) -> Json:
+    def _convert_secret(self, spec: Json) -> Json:
         if driver := spec.get("Driver", {}).get("Name"):
-            return {"driver": driver, **_settings(spec)}
+            return {"driver": driver, **_convert_labels_and_templating(spec)}
         self.files[SECRET_FILE] = UNKNOWN_SECRET
-        return {"file": SECRET_FILE, **_settings(spec)}
+        return {"file": SECRET_FILE, **_convert_labels_and_templating(spec)}
 
-    def _config(self, spec: Json, *, is_shown: bool) -> Json:
+    def _convert_config(self, spec: Json, *, is_shown: bool) -> Json:
         path = "configs/" + re.sub(r"[^\w.-]|^\.", "_", spec["Name"])
         data = base64.b64decode(spec.get("Data") or "")
-        self.files[path] = data if is_shown else hidden(data).encode()
-        return {"file": path, **_settings(spec)}
+        self.files[path] = data if is_shown else redact_config_content(data).encode()
+        return {"file": path, **_convert_labels_and_templating(spec)}
 
     # ── specs ────────────────────────────────────────────────────────────────────────────────
 
-    def _spec(self, body: Json) -> ServiceSpec:
+    def _read_service_spec(self, body: Json) -> ServiceSpec:
         """Read a service's spec, with names in place of ids."""
         spec = read_service_spec(body)
         task = spec.task
@@ -146,58 +148,62 @@ class StackFile:
             )
         names = {id: item["Name"] for id, item in self.networks.items()}
         networks = (
-            replace(one, target=names[one.target]) for one in task.networks if one.target in names
+            replace(network, target=names[network.target])
+            for network in task.networks
+            if network.target in names
         )
         constraints = tuple(map(self._constraint, task.placement.constraints))
         task = replace(
             task,
-            container=self._container(task.container),
+            container=self._sanitize_container_spec(task.container),
             networks=tuple(networks),
             placement=replace(task.placement, constraints=constraints),
         )
         return replace(spec, task=task)
 
-    def _container(self, container: ContainerSpec) -> ContainerSpec:
+    def _sanitize_container_spec(self, container: ContainerSpec) -> ContainerSpec:
         options, credentials = container.options, container.options.credential_spec
         if credentials is not None and credentials.config_name:
             credentials = replace(credentials, location=credentials.config_name)
         return replace(
             container,
-            env=container.env if self._with_env else tuple(map(_hidden_variable, container.env)),
+            env=container.env if self._with_env else tuple(map(_redact_variable, container.env)),
             mounts=tuple(mount for mount in container.mounts if mount.kind != CLUSTER),
-            secrets=tuple(replace(one, id=one.name) for one in container.secrets),
-            configs=tuple(replace(one, id=one.name) for one in container.configs),
+            secrets=tuple(replace(secret, id=secret.name) for secret in container.secrets),
+            configs=tuple(replace(config, id=config.name) for config in container.configs),
             options=replace(options, credential_spec=credentials),
         )
 
-    def _exact_service(self, spec: ServiceSpec) -> Json:
-        service = self._service(spec_json(spec))
+    def _convert_service_losslessly(self, spec: ServiceSpec) -> Json:
+        service = self._convert_service(service_spec_to_json(spec))
         try:
-            converted = self._converted(spec, service)
+            converted = self._convert_back_to_spec(spec, service)
         except StackRefusal:  # the API takes values that stack files don't
-            service = {key: service[key] for key in _NEEDED.split() if key in service}
-            converted = self._converted(spec, service)
-        return service | omit_empty(**{SPEC_KEY: patch_between(converted, spec)})
+            service = {key: service[key] for key in _REQUIRED_KEYS.split() if key in service}
+            converted = self._convert_back_to_spec(spec, service)
+        return service | omit_empty(**{SPEC_KEY: compute_spec_patch(converted, spec)})
 
-    def _converted(self, spec: ServiceSpec, service: Json) -> ServiceSpec:
-        """Convert a service of the file as a deploy does."""
+    def _convert_back_to_spec(self, spec: ServiceSpec, service: Json) -> ServiceSpec:
+        """Convert a stack file's service back to a service spec, as `docker stack deploy` does."""
         container = spec.task.container
         used = {
             "networks": list(service.get("networks", ())),
             "volumes": [mount.get("source") for mount in service.get("volumes", ())],
-            "secrets": [one.name for one in container.secrets],
-            "configs": [one.name for one in container.configs],
+            "secrets": [secret.name for secret in container.secrets],
+            "configs": [config.name for config in container.configs],
         }
         used["configs"].append(service.get("credential_spec", {}).get("config"))
         content: Json = {COPY_KEY: True, "services": {spec.name: service}}
         for section, known in self._declared.items():
             content[section] = {key: known[key] for key in used[section] if key in known}
-        file = ComposeFile("stack.yml", _escaped(content))
-        return service_specs(load([file], {}, NEWEST_CLIENT, lambda _, path: self.files[path]))[0]
+        file = ComposeFile("stack.yml", _escape_dollar_signs(content))
+        return build_service_specs(
+            load([file], {}, NEWEST_CLIENT, lambda _, path: self.files[path])
+        )[0]
 
     # ── the keys of a service ────────────────────────────────────────────────────────────────
 
-    def _service(self, spec: Json) -> Json:
+    def _convert_service(self, spec: Json) -> Json:
         task = spec["TaskTemplate"]
         container, logging = task["ContainerSpec"], task.get("LogDriver", {})
         variables = (entry.partition("=") for entry in container.get("Env", ()))
@@ -205,38 +211,41 @@ class StackFile:
         credentials = container.get("Privileges", {}).get("CredentialSpec", {})
         return {
             "image": container["Image"],
-            **_pick(container, _CONTAINER),
-            **_pick(container.get("DNSConfig"), "Nameservers Search"),
+            **_copy_api_fields(container, _CONTAINER),
+            **_copy_api_fields(container.get("DNSConfig"), "Nameservers Search"),
         } | omit_empty(
             isolation=container["Isolation"] != "default" and container["Isolation"],
             environment={name: value if equals else None for name, equals, value in variables},
             labels=container.get("Labels"),
-            healthcheck=_pick(container.get("Healthcheck"), _HEALTH),
+            healthcheck=_copy_api_fields(container.get("Healthcheck"), _HEALTH),
             ports=[
-                _pick(port, "TargetPort PublishedPort Protocol PublishMode")
+                _copy_api_fields(port, "TargetPort PublishedPort Protocol PublishMode")
                 for port in spec.get("EndpointSpec", {}).get("Ports", ())
             ],
             networks={
-                item["Target"]: _pick(item, "Aliases DriverOpts")
+                item["Target"]: _copy_api_fields(item, "Aliases DriverOpts")
                 for item in task.get("Networks", ())
             },
-            volumes=[self._mount(mount) for mount in container.get("Mounts", ())],
-            secrets=_files(container, "Secret"),
-            configs=_files(container, "Config"),
+            volumes=[self._convert_mount(mount) for mount in container.get("Mounts", ())],
+            secrets=_convert_file_references(container, "Secret"),
+            configs=_convert_file_references(container, "Config"),
             extra_hosts=[f"{name}:{address}" for address, _, name in hosts],
-            ulimits={one["Name"]: _pick(one, "Soft Hard") for one in container.get("Ulimits", ())},
+            ulimits={
+                ulimit["Name"]: _copy_api_fields(ulimit, "Soft Hard")
+                for ulimit in container.get("Ulimits", ())
+            },
             logging=omit_empty(driver=logging.get("Name"), options=logging.get("Options")),
-            credential_spec=_pick(omit_empty(**credentials), "Config File Registry"),
-            deploy=_deploy(spec),
+            credential_spec=_copy_api_fields(omit_empty(**credentials), "Config File Registry"),
+            deploy=_build_deploy_section(spec),
         )
 
-    def _mount(self, mount: Json) -> Json:
+    def _convert_mount(self, mount: Json) -> Json:
         """Convert a mount, and declare its volume."""
         volume = mount.get("VolumeOptions", {})
-        entry = _pick(mount, "Type Source Target ReadOnly") | omit_empty(
-            bind=_pick(mount.get("BindOptions"), "Propagation"),
-            volume=_pick(volume, "NoCopy Subpath"),
-            tmpfs=_pick(mount.get("TmpfsOptions"), "SizeBytes"),
+        entry = _copy_api_fields(mount, "Type Source Target ReadOnly") | omit_empty(
+            bind=_copy_api_fields(mount.get("BindOptions"), "Propagation"),
+            volume=_copy_api_fields(volume, "NoCopy Subpath"),
+            tmpfs=_copy_api_fields(mount.get("TmpfsOptions"), "SizeBytes"),
         )
         if mount["Type"] == "volume" and (name := mount.get("Source")):
             driver = volume.get("DriverConfig", {})
@@ -245,11 +254,14 @@ class StackFile:
                 driver_opts=driver.get("Options"),
                 labels=volume.get("Labels"),
             )
-            entry["source"] = self._volume_key(name, settings)
+            entry["source"] = self._declare_volume(name, settings)
         return entry
 
-    def _volume_key(self, name: str, settings: Json) -> str:
-        """Declare a volume. Templates aren't valid in keys, and each mount has its own settings."""
+    def _declare_volume(self, name: str, settings: Json) -> str:
+        """Add a volume to the stack file's top-level `volumes` section.
+
+        Templates aren't valid in keys, and each mount has its own settings.
+        """
         key = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
         while True:
             volume = omit_empty(name=key != name and name) | settings
@@ -258,56 +270,59 @@ class StackFile:
             key += "_"
 
 
-def _hidden_variable(entry: str) -> str:
+def _redact_variable(entry: str) -> str:
     name, _, value = entry.partition("=")
     return f"{name}={redact(name, value.encode(), prefix=HIDDEN_PREFIX)}" if value else entry
 
 
-def _settings(spec: Json) -> Json:
+def _convert_labels_and_templating(spec: Json) -> Json:
     templating = spec.get("Templating", {}).get("Name")
     return omit_empty(labels=spec.get("Labels"), template_driver=templating)
 
 
-def _deploy(spec: Json) -> Json:
+def _build_deploy_section(spec: Json) -> Json:
     task, ((mode, counts),) = spec["TaskTemplate"], spec["Mode"].items()
     placement, resources = task.get("Placement") or {}, task.get("Resources") or {}
     replicas = counts.get("Replicas", counts.get("TotalCompletions"))
     reserved = resources.get("Reservations") or {}
     generic = [
-        {"discrete_resource_spec": _pick(item["DiscreteResourceSpec"], "Kind Value")}
+        {"discrete_resource_spec": _copy_api_fields(item["DiscreteResourceSpec"], "Kind Value")}
         for item in reserved.get("GenericResources") or ()
         if "DiscreteResourceSpec" in item
     ]
     spread = (item["Spread"]["SpreadDescriptor"] for item in placement.get("Preferences") or ())
     return {
-        "mode": _snake(mode).replace("_", "-"),
+        "mode": _to_snake_case(mode).replace("_", "-"),
         **({} if replicas is None else {"replicas": replicas}),
     } | omit_empty(
         labels=spec["Labels"],
         endpoint_mode=spec.get("EndpointSpec", {}).get("Mode") == "dnsrr" and "dnsrr",
         resources=omit_empty(
-            limits=amount(resources.get("Limits") or {}) | _pick(resources.get("Limits"), "Pids"),
-            reservations=amount(reserved) | omit_empty(generic_resources=generic),
+            limits=convert_resources(resources.get("Limits") or {})
+            | _copy_api_fields(resources.get("Limits"), "Pids"),
+            reservations=convert_resources(reserved) | omit_empty(generic_resources=generic),
         ),
         placement=omit_empty(
             constraints=placement.get("Constraints"),
             preferences=[{"spread": key} for key in spread],
-            **_pick(placement, "MaxReplicas"),
+            **_copy_api_fields(placement, "MaxReplicas"),
         ),
-        restart_policy=_pick(task.get("RestartPolicy"), "Condition Delay MaxAttempts Window"),
-        update_config=_pick(spec.get("UpdateConfig"), _POLICY),
-        rollback_config=_pick(spec.get("RollbackConfig"), _POLICY),
+        restart_policy=_copy_api_fields(
+            task.get("RestartPolicy"), "Condition Delay MaxAttempts Window"
+        ),
+        update_config=_copy_api_fields(spec.get("UpdateConfig"), _POLICY),
+        rollback_config=_copy_api_fields(spec.get("RollbackConfig"), _POLICY),
     )
 
 
-def _snake(key: str) -> str:
+def _to_snake_case(key: str) -> str:
     return re.sub("(?<=[a-z])(?=[A-Z])", "_", key).lower()
 
 
-def _pick(item: Json | None, keys: str) -> Json:
-    """Copy those of the API's fields that are there, as a stack file writes them."""
+def _copy_api_fields(item: Json | None, keys: str) -> Json:
+    """Copy the listed API fields that are present, converted to stack file keys and values."""
     return {
-        _RENAMED.get(key, _snake(key)): format_duration(value)
+        _RENAMED.get(key, _to_snake_case(key)): format_duration(value)
         if key in _DURATIONS.split()
         else value
         for key in keys.split()
@@ -315,43 +330,54 @@ def _pick(item: Json | None, keys: str) -> Json:
     }
 
 
-def amount(resources: Json) -> Json:
-    """Convert processors and memory to the keys that stack files and scenarios have for them."""
+def convert_resources(resources: Json) -> Json:
+    """Convert CPU and memory resources to the format of stack files and scenarios."""
     cpus, memory = resources.get("NanoCPUs"), resources.get("MemoryBytes")
     units = (("g", 2**30), ("m", 2**20), ("k", 2**10), ("b", 1))
-    return omit_empty(
-        cpus=cpus and f"{cpus / 1e9:.9f}".rstrip("0").rstrip("."),
-        memory=memory
-        and next(f"{memory // size}{unit}" for unit, size in units if not memory % size),
-    )
+    keys: Json = {}
+    if cpus:
+        keys["cpus"] = f"{cpus / 1e9:.9f}".rstrip("0").rstrip(".")
+    if memory:
+        keys["memory"] = next(
+            f"{memory // size}{unit}" for unit, size in units if not memory % size
+        )
+    return keys
 
 
-def _files(container: Json, kind: str) -> list[Json]:
+def _convert_file_references(container: Json, kind: str) -> list[Json]:
     return [
-        {"source": item[f"{kind}Name"], "target": file["Name"], **_pick(file, "UID GID Mode")}
+        {
+            "source": item[f"{kind}Name"],
+            "target": file["Name"],
+            **_copy_api_fields(file, "UID GID Mode"),
+        }
         for item in container.get(f"{kind}s") or ()
         if (file := item.get("File"))
     ]
 
 
-def _network(network: Json, swarm: Json) -> Json:
+def _convert_network(network: Json, swarm: Json) -> Json:
     if network["Name"] in PREDEFINED_NETWORKS:
         return {"external": True}
     if network["Driver"] != "overlay":
         return {"driver": "overlay"} | omit_empty(labels=network.get("Labels"))
     options = network.get("Options") or {}
     subnets = [item["Subnet"] for item in network["IPAM"].get("Config") or ()]
-    return _pick(omit_empty(**network), "Driver Attachable Internal") | omit_empty(
+    return _copy_api_fields(omit_empty(**network), "Driver Attachable Internal") | omit_empty(
         driver_opts={key: value for key, value in options.items() if key != VXLAN_IDS},
         labels=network.get("Labels"),
         # Subnets from the pool are chosen again: as given ones, they could be taken by then.
         ipam=omit_empty(
-            config=[{"subnet": text} for text in subnets if not _is_from_pool(text, swarm)]
+            config=[
+                {"subnet": text}
+                for text in subnets
+                if not _is_subnet_from_address_pool(text, swarm)
+            ]
         ),
     )
 
 
-def _is_from_pool(text: str, swarm: Json) -> bool:
+def _is_subnet_from_address_pool(text: str, swarm: Json) -> bool:
     subnet = ip_network(text, strict=False)
     pools = (
         ip_network(pool, strict=False) for pool in swarm.get("DefaultAddrPool") or [ADDRESS_POOL]
@@ -360,7 +386,7 @@ def _is_from_pool(text: str, swarm: Json) -> bool:
 
 
 def _quote_booleans(text: str) -> str:
-    """Quote the keys and values that client 20.10 reads as booleans, as YAML 1.1 does."""
+    """Quote the keys and values that Docker CLI 20.10 would parse as YAML 1.1 booleans."""
     quoted = r'"(?:\\.|[^"\\])*"'
     word = r"(^ *(?:- )?|[\[{]|[:,] )(y|n|yes|no|on|off)(?=[:,\]}]|$)"
     return re.sub(
@@ -370,11 +396,11 @@ def _quote_booleans(text: str) -> str:
     )
 
 
-def _escaped(value: Any) -> Any:
-    """Keep `$` from being read as a variable."""
+def _escape_dollar_signs(value: Any) -> Any:
+    """Escape `$` in all strings, to prevent variable interpolation."""
     match value:
         case Mapping():
-            return {key: _escaped(item) for key, item in value.items()}
+            return {key: _escape_dollar_signs(item) for key, item in value.items()}
         case list():
-            return [_escaped(item) for item in value]
+            return [_escape_dollar_signs(item) for item in value]
     return value.replace("$", "$$") if isinstance(value, str) else value

@@ -1,4 +1,4 @@
-"""Describes a snapshot of a swarm as a scenario, with the files that it needs.
+"""Describe a snapshot of a swarm as a scenario, with the files that it needs.
 
 Nodes are called `m1…` and `w1…` in the scenario, and keep their host names for Docker.
 """
@@ -9,53 +9,57 @@ from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 
-from simswarm.docker.api.answers import read_service_spec, read_task
 from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.responses import read_service_spec, read_task
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.docker.units import natural_sort_key, parse_rfc3339
-from simswarm.live.from_swarm.history import Measurement, is_running, measure
+from simswarm.live.from_swarm.history import Measurement, is_running, measure_service
 from simswarm.live.from_swarm.snapshot import Snapshot
-from simswarm.live.from_swarm.stack_file import PREDEFINED_NETWORKS, StackFile, amount
-from simswarm.scenario.copied_constraints import constraint_parts, copied_constraint, subnet_label
-from simswarm.scenario.loading.write import as_file, flow, scalar
-from simswarm.scenario.model.copy import MOST_TASKS, CopiedNode, write_tasks
+from simswarm.live.from_swarm.stack_file import PREDEFINED_NETWORKS, StackFile, convert_resources
+from simswarm.scenario.copied_constraints import (
+    format_subnet_label,
+    rewrite_copied_constraint,
+    split_constraint,
+)
+from simswarm.scenario.loading.write import format_flow_style, format_scalar, format_scenario_data
+from simswarm.scenario.model.copy import MAX_PLACED_TASKS, CopiedNode, serialize_task_placements
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, is_hostname
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.manager.controlapi.validation import is_job_spec
-from simswarm.swarm.model.defaults import engine_plugins
+from simswarm.swarm.model.defaults import list_builtin_plugins
 from simswarm.swarm.model.objects import Task, TaskState
-from simswarm.swarm.model.specs import ServiceSpec, task_count
-from simswarm.swarm.model.versions import OLDEST, rules_of, version
+from simswarm.swarm.model.specs import ServiceSpec, get_desired_task_count
+from simswarm.swarm.model.versions import OLDEST, get_version_rules, version
 
 SCENARIO_FILE, STACK_FILE = "scenario.yaml", "stack.yml"
 _SERVICES_HEAD = """\
   # tasks: the nodes of the tasks that run, by slot. The other keys are those of `images`.
-  # Times that aren't written, such as those to pull and to stop, are guesses. A failure lasts until
-  # the service gets another image or command, and `create: fail` for good. If your deploy mends
-  # it, remove it here.
+  # Omitted times, such as the pull and stop times, are assumptions. A failure lasts until the
+  # service gets another image or command; `create: fail` is permanent. If your deploy fixes the
+  # failure, remove it here.
   services:
 """
 
 
 class SwarmCopy:
-    """The files that describe a snapshot, and notes on the differences."""
+    """Generates scenario files from a swarm snapshot, with notes on what couldn't be copied."""
 
     def __init__(self, snapshot: Snapshot, *, with_env: bool, with_configs: bool) -> None:
         self._snapshot = snapshot
         self.notes: list[str] = []
-        self._nodes = _named_nodes(snapshot.nodes)
-        """By name in the scenario."""
+        self._nodes = _assign_node_names(snapshot.nodes)
+        """The swarm's nodes, by their names in the scenario."""
         self._names = {node["ID"]: name for name, node in self._nodes.items()}
-        self._hostnames = self._usable_hostnames()
-        self._states = {name: _state(node) for name, node in self._nodes.items()}
+        self._hostnames = self._assign_unique_hostnames()
+        self._states = {name: _build_copied_node(node) for name, node in self._nodes.items()}
         self._subnets: set[str] = set()
-        """Those of `node.ip` constraints."""
-        self._engine = self._engine_version()
+        """The subnets that occur in `node.ip` constraints."""
+        self._engine = self._get_engine_version()
         self._stack = StackFile(
-            snapshot, self._constraint, with_env=with_env, with_configs=with_configs
+            snapshot, self._rewrite_constraint, with_env=with_env, with_configs=with_configs
         )
         self._tasks: dict[str, list[Task]] = {spec.name: [] for spec in self._stack.specs.values()}
         for item in snapshot.tasks:
@@ -63,43 +67,47 @@ class SwarmCopy:
                 self._tasks[spec.name].append(read_task(item, spec.name))
 
     def files(self) -> dict[str, bytes]:
-        """Return the contents by relative path."""
+        """Return the contents of the generated files, keyed by relative path."""
         if not self._stack.specs:
-            return self.nodes_alone()
-        measured = dict(self._measurements())
-        running = {task.spec.container.image for task in self._running_tasks()}
+            return self.build_nodes_only_scenario()
+        measured = dict(self._measure_services())
+        running = {task.spec.container.image for task in self._list_running_tasks()}
         missing = {
             spec.task.container.image
             for spec in self._stack.specs.values()
             if measured[spec.name].is_image_missing
         } - running
-        scenario = self._scenario({"begin": "converged", "stack": f"./{STACK_FILE}"}, {})
+        scenario = self._build_scenario({"begin": "converged", "stack": f"./{STACK_FILE}"}, {})
         scenario |= omit_empty(images={image: {"pull": "missing"} for image in sorted(missing)})
-        text = as_file(scenario) + self._node_states() + _SERVICES_HEAD
+        text = format_scenario_data(scenario) + self._format_node_states() + _SERVICES_HEAD
         for spec in self._stack.specs.values():
             keys = {} if spec.task.container.image in missing else measured[spec.name].keys
-            keys = self._placement(spec, measured[spec.name]) | keys
-            text += f"    # {measured[spec.name].comment}\n    {scalar(spec.name)}: {flow(keys)}\n"
-        # A task that waits for room must not get that of a task that runs.
-        stack = self._stack.text(lambda spec: not self._is_complete(spec))
+            keys = self._build_task_placement(spec, measured[spec.name]) | keys
+            text += f"    # {measured[spec.name].comment}\n"
+            text += f"    {format_scalar(spec.name)}: {format_flow_style(keys)}\n"
+        # Deploy incomplete services last, so that pending tasks don't take running tasks' capacity.
+        stack = self._stack.text(lambda spec: not self._has_all_tasks_running(spec))
         self.notes += self._stack.notes
         return {SCENARIO_FILE: text.encode(), STACK_FILE: stack.encode(), **self._stack.files}
 
-    def nodes_alone(self) -> dict[str, bytes]:
-        """Return a scenario without services, for other stacks to be deployed to."""
+    def build_nodes_only_scenario(self) -> dict[str, bytes]:
+        """Return the files of a scenario that has the swarm's nodes but none of its services."""
         networks = {item["Name"] for item in self._stack.networks.values()}
         existing = omit_empty(
             secrets=sorted(item["Spec"]["Name"] for item in self._snapshot.secrets),
             configs=sorted(item["Spec"]["Name"] for item in self._snapshot.configs),
             networks=sorted(networks.difference(PREDEFINED_NETWORKS)),
         )
-        text = as_file(self._scenario({}, existing)) + self._node_states()
+        text = format_scenario_data(self._build_scenario({}, existing)) + self._format_node_states()
         return {SCENARIO_FILE: text.encode()}
 
-    def nodes_of_single_tasks(self) -> dict[str, str]:
-        """Return the host name of each service that has one running task: by its full name, and by
-        its name in its stack unless another stack has that too."""
-        hostnames = {node["ID"]: _hostname(node) for node in self._snapshot.nodes}
+    def locate_single_task_services(self) -> dict[str, str]:
+        """Map each service with exactly one running task to the hostname of that task's node.
+
+        A service is listed under its full name, and also without its stack prefix if that is
+        unambiguous.
+        """
+        hostnames = {node["ID"]: _get_hostname(node) for node in self._snapshot.nodes}
         found: dict[str, list[str | None]] = {}
         for spec in self._stack.specs.values():
             own = list(filter(is_running, self._tasks[spec.name]))
@@ -111,7 +119,7 @@ class SwarmCopy:
 
     # ── the cluster ──────────────────────────────────────────────────────────────────────────
 
-    def _scenario(self, beginning: Json, existing: Json) -> Json:
+    def _build_scenario(self, beginning: Json, existing: Json) -> Json:
         swarm, spec = self._snapshot.swarm, self._snapshot.swarm["Spec"]
         managers = sum(name.startswith("m") for name in self._nodes)
         heartbeat = spec["Dispatcher"].get("HeartbeatPeriod")
@@ -123,8 +131,10 @@ class SwarmCopy:
             dispatcher_heartbeat=heartbeat and format_duration(heartbeat),
             address_pool=next(iter(swarm.get("DefaultAddrPool") or ()), None),
             subnet_size=swarm.get("SubnetSize") != 24 and swarm.get("SubnetSize"),
-            nodes={name: self._node(name, node) for name, node in self._nodes.items()},
-            log_drivers=self._log_drivers(),
+            nodes={
+                name: self._build_node_settings(name, node) for name, node in self._nodes.items()
+            },
+            log_drivers=self._list_log_drivers(),
             secret_drivers={driver: {} for driver in drivers if driver},
             existing=existing,
         )
@@ -136,32 +146,43 @@ class SwarmCopy:
             "cluster": cluster | {"task_history": history if history >= 0 else 1_000_000},
         }
 
-    def _engine_version(self) -> str:
-        """Return the version of the leader's engine, whose rules apply to the swarm."""
+    def _get_engine_version(self) -> str:
+        """Return the leader's Docker Engine version, which determines the swarm's behavior."""
         nodes = sorted(self._nodes.values(), key=lambda node: not _is_leader(node))
-        own, *others = (_engine(node).get("EngineVersion", "") for node in nodes)
+        own, *others = (_get_engine_description(node).get("EngineVersion", "") for node in nodes)
         engine = ".".join(map(str, max(version(own) or OLDEST, OLDEST)))
-        if different := sorted({one for one in (own, *others) if one.partition("+")[0] != engine}):
-            self.notes.append(f"all nodes get Engine {engine}; some have {', '.join(different)}")
+        if different := sorted(
+            {reported for reported in (own, *others) if reported.partition("+")[0] != engine}
+        ):
+            self.notes.append(
+                f"the copy uses Engine {engine} on all nodes, "
+                f"but some real nodes run {', '.join(different)}"
+            )
         return engine
 
-    def _log_drivers(self) -> list[str]:
+    def _list_log_drivers(self) -> list[str]:
         """Return the logging plugins that any node has."""
-        plugins = (one for node in self._nodes.values() for one in _engine(node).get("Plugins", ()))
+        plugins = (
+            plugin
+            for node in self._nodes.values()
+            for plugin in _get_engine_description(node).get("Plugins", ())
+        )
         found = {(plugin["Type"], plugin["Name"].removesuffix(":latest")) for plugin in plugins}
-        found -= set(engine_plugins(rules_of(self._engine)))
+        found -= set(list_builtin_plugins(get_version_rules(self._engine)))
         names = {name for kind, name in found if kind == "Log"}
         used = {spec.task.log_driver for spec in self._stack.specs.values()}
-        return sorted(names | {one for one in used if one.removesuffix(":latest") in names})
+        return sorted(
+            names | {driver for driver in used if driver.removesuffix(":latest") in names}
+        )
 
-    def _node(self, name: str, node: Json) -> Json:
+    def _build_node_settings(self, name: str, node: Json) -> Json:
         description = node.get("Description", {})
         resources, platform = description.get("Resources", {}), description.get("Platform", {})
         labels = dict(node["Spec"].get("Labels") or {})
         for subnet in sorted(self._subnets):
             with suppress(ValueError):  # a node may have no address
                 if ip_address(node["Status"].get("Addr")) in ip_network(subnet, strict=False):
-                    labels[subnet_label(subnet)] = "inside"
+                    labels[format_subnet_label(subnet)] = "inside"
         generic: Json = {}
         for item in resources.get("GenericResources") or ():
             if named := item.get("NamedResourceSpec"):
@@ -172,72 +193,74 @@ class SwarmCopy:
         return omit_empty(
             hostname=self._hostnames[name] != name and self._hostnames[name],
             labels=labels,
-            **amount(resources),
+            **convert_resources(resources),
             generic=generic,
             platform=system in SYSTEMS and machine in ARCHITECTURES and f"{system}/{machine}",
-            engine_labels=_engine(node).get("Labels"),
+            engine_labels=_get_engine_description(node).get("Labels"),
         )
 
-    def _usable_hostnames(self) -> dict[str, str]:
-        """Return the host name of each node in the copy, where no two may be equal."""
+    def _assign_unique_hostnames(self) -> dict[str, str]:
+        """Assign each copied node a unique hostname, and return the hostnames."""
         found, taken = {}, set(self._nodes)
         # A machine that has joined again has an old node with the same name, which is down.
         for name, node in sorted(self._nodes.items(), key=lambda item: _is_down(item[1])):
-            real = _hostname(node)
+            real = _get_hostname(node)
             found[name] = real if is_hostname(real) and real.lower() not in taken else name
             taken.add(real.lower())
             if found[name] != real and not _is_down(node):
-                self.notes.append(f"the node {real} is called {name}: mind that in constraints")
+                self.notes.append(f"the node {real} is called {name}: use that name in constraints")
         return found
 
-    def _constraint(self, text: str) -> str:
-        key, operator, value = constraint_parts(text)
+    def _rewrite_constraint(self, text: str) -> str:
+        key, operator, value = split_constraint(text)
         if key == "node.ip" and "/" in value:
             self._subnets.add(value)
         if key == "node.hostname":
             nodes = sorted(self._nodes, key=lambda name: self._states[name].down)
             meant = (
-                name for name in nodes if _hostname(self._nodes[name]).lower() == value.lower()
+                name for name in nodes if _get_hostname(self._nodes[name]).lower() == value.lower()
             )
             if (name := next(meant, None)) and self._hostnames[name].lower() != value.lower():
                 return f"node.hostname {operator} {name}"
-        return copied_constraint(text, self._states, self._hostnames)
+        return rewrite_copied_constraint(text, self._states, self._hostnames)
 
-    def _node_states(self) -> str:
+    def _format_node_states(self) -> str:
         lines = (
-            f"    {name}: {flow(state.model_dump(exclude_defaults=True))}\n"
+            f"    {name}: {format_flow_style(state.model_dump(exclude_defaults=True))}\n"
             for name, state in self._states.items()
         )
         return f"copy:\n  nodes:\n{''.join(lines)}"
 
     # ── tasks ────────────────────────────────────────────────────────────────────────────────
 
-    def _running_tasks(self) -> Iterator[Task]:
+    def _list_running_tasks(self) -> Iterator[Task]:
         return (task for tasks in self._tasks.values() for task in tasks if is_running(task))
 
-    def _is_complete(self, spec: ServiceSpec) -> bool:
-        """True if all tasks that a service should have are running."""
+    def _has_all_tasks_running(self, spec: ServiceSpec) -> bool:
+        """Return True if all tasks that a service should have are running."""
         tasks = self._tasks[spec.name]
-        wanted = task_count(spec.mode)
+        wanted = get_desired_task_count(spec.mode)
         if wanted is None:
             wanted = max(1, sum(task.desired_state <= TaskState.RUNNING for task in tasks))
         return sum(map(is_running, tasks)) >= wanted
 
-    def _measurements(self) -> Iterator[tuple[str, Measurement]]:
-        now, rules = parse_rfc3339(self._snapshot.now), rules_of(self._engine)
+    def _measure_services(self) -> Iterator[tuple[str, Measurement]]:
+        now, rules = parse_rfc3339(self._snapshot.now), get_version_rules(self._engine)
         for service in sorted(self._snapshot.services, key=lambda item: item["Spec"]["Name"]):
             if service["ID"] not in self._stack.specs:
                 continue
             spec = read_service_spec(service["Spec"])
             tasks = self._tasks[spec.name]
-            found = measure(spec, tasks, now, rules)
+            found = measure_service(spec, tasks, now, rules)
             old = sum(
-                is_running(one) and one.spec.container != spec.task.container for one in tasks
+                is_running(task) and task.spec.container != spec.task.container for task in tasks
             )
             if found.failure:
-                self.notes.append(f"{spec.name} {found.failure}, and does so in the copy")
-            elif not (found.ends_soon or is_job_spec(spec) or self._is_complete(spec)):
-                self.notes.append(f"{spec.name} lacks tasks; the copy starts them if it has room")
+                self.notes.append(f"{spec.name} {found.failure}; the copy reproduces this")
+            elif not (found.ends_soon or is_job_spec(spec) or self._has_all_tasks_running(spec)):
+                self.notes.append(
+                    f"{spec.name} is missing tasks; the copy starts them if it has capacity"
+                )
             if old:
                 self.notes.append(
                     f"{spec.name} has {plural(old, 'task')} from before its last update; "
@@ -245,8 +268,11 @@ class SwarmCopy:
                 )
             yield spec.name, found
 
-    def _placement(self, spec: ServiceSpec, measured: Measurement) -> Json:
-        """Return the key `tasks` of a service; without it, a run waits for all its tasks."""
+    def _build_task_placement(self, spec: ServiceSpec, measured: Measurement) -> Json:
+        """Return a service's `tasks` setting, which lists the nodes that run its tasks.
+
+        For a short job, the result is empty, so that a run waits for all of the job's tasks.
+        """
         if measured.ends_soon:
             return {}
         running = [] if measured.failure else filter(is_running, self._tasks[spec.name])
@@ -255,38 +281,42 @@ class SwarmCopy:
             for task in running
             if task.node_id in self._names
         )
-        if len(places) > MOST_TASKS:
-            self.notes.append(f"{spec.name}: only {MOST_TASKS} tasks keep their nodes")
-        if task_count(spec.mode) is None:
-            return {"tasks": [node for _, node in places[:MOST_TASKS]]}
-        return {"tasks": write_tasks(dict(places[:MOST_TASKS]))}
+        if len(places) > MAX_PLACED_TASKS:
+            self.notes.append(f"{spec.name}: only {MAX_PLACED_TASKS} tasks keep their nodes")
+        if get_desired_task_count(spec.mode) is None:
+            return {"tasks": [node for _, node in places[:MAX_PLACED_TASKS]]}
+        return {"tasks": serialize_task_placements(dict(places[:MAX_PLACED_TASKS]))}
 
 
-def _named_nodes(nodes: list[Json]) -> dict[str, Json]:
-    """Name the nodes for the scenario: by their host names if those fit, else the leader first."""
+def _assign_node_names(nodes: list[Json]) -> dict[str, Json]:
+    """Choose a scenario name for each node.
+
+    Hostnames are used if they are suitable. Otherwise names are generated, starting with the
+    leader.
+    """
     ordered = sorted(
-        nodes, key=lambda node: (not _is_leader(node), natural_sort_key(_hostname(node)))
+        nodes, key=lambda node: (not _is_leader(node), natural_sort_key(_get_hostname(node)))
     )
     named: dict[str, Json] = {}
     for role in ("manager", "worker"):
         group = [node for node in ordered if node["Spec"]["Role"] == role]
         names = [f"{role[0]}{number}" for number in range(1, len(group) + 1)]
-        own = {_hostname(node): node for node in sorted(group, key=_is_down, reverse=True)}
+        own = {_get_hostname(node): node for node in sorted(group, key=_is_down, reverse=True)}
         others = (node for node in group if all(own.get(name) is not node for name in names))
         named |= {name: own.get(name) or next(others) for name in names}
     return named
 
 
-def _state(node: Json) -> CopiedNode:
+def _build_copied_node(node: Json) -> CopiedNode:
     keys = {"id": node["ID"], "availability": node["Spec"]["Availability"], "down": _is_down(node)}
     return CopiedNode.model_validate(keys | omit_empty(address=node["Status"].get("Addr")))
 
 
-def _hostname(node: Json) -> str:
+def _get_hostname(node: Json) -> str:
     return str(node.get("Description", {}).get("Hostname", node["ID"]))
 
 
-def _engine(node: Json) -> Json:
+def _get_engine_description(node: Json) -> Json:
     return dict(node.get("Description", {}).get("Engine", {}))
 
 

@@ -1,4 +1,4 @@
-# A host: a container with its own Docker engine, which plays one node of a swarm.
+# A host: a container with its own Docker engine, which runs one node of a swarm.
 # `image.py` builds this. The Debian release of the base chooses the version of Docker.
 ARG BASE=debian:bookworm
 FROM $BASE
@@ -25,5 +25,5 @@ COPY simswarm /opt/simswarm/src/simswarm
 RUN python3 -m compileall -q /opt/simswarm/src
 
 ENV PYTHONPATH=/opt/simswarm/src
-RUN /opt/simswarm/bin/python -m simswarm.worlds.live.guest.stand_in_image
+RUN /opt/simswarm/bin/python -m simswarm.worlds.live.guest.stub_image
 CMD ["/opt/simswarm/bin/python", "-m", "simswarm.worlds.live.guest"]

@@ -1,7 +1,8 @@
-"""Find the address of a machine at which the other machines reach its hosts.
+"""Find the IP address at which other machines can reach a machine's host containers.
 
-In this order: the one in `--on`; that of the context's URL, if the machine has it; the one from
-which the machine reaches another machine; the one of its default route; its only one.
+The candidates are, in order: the address given in `--on`; the address in the context's URL, if the
+machine has it; the source address of its route to another machine; the source address of its
+default route; its only address.
 """
 
 from __future__ import annotations
@@ -18,27 +19,27 @@ from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
 from simswarm.swarm.base.errors import Unavailable
 
-_ELSEWHERE = "192.0.2.1"
-"""Reserved for documentation, so only a default route leads there. Nothing is sent to it."""
+_EXTERNAL_ADDRESS = "192.0.2.1"
+"""An address reserved for documentation, used to look up the default route without sending."""
 _ENGINE_DEVICES = ("docker", "br-")
 
 
 class Addresses(NamedTuple):
-    """A machine's answer about its IPv4 addresses."""
+    """The IPv4 addresses that a machine reports."""
 
     devices: dict[str, str]
-    """The device of each address, without loopback."""
+    """The network interface of each address, excluding the loopback interface."""
     sources: list[str]
-    """The addresses from which it reaches the other machines, and then the internet."""
+    """The source addresses of the routes to the other machines, then that of the default route."""
 
 
 def find_address(machine: Machine, others: Sequence[MachineRecord], swarm: str, image: str) -> str:
-    """Ask a machine for its addresses, and choose one.
+    """Query a machine's IP addresses, and return the one that other machines should use.
 
     Raises:
-        Unavailable: it doesn't answer, or none can be chosen.
+        Unavailable: it doesn't respond, or none can be chosen.
     """
-    targets = [*filter(None, map(_named_address, others)), _ELSEWHERE]
+    targets = [*filter(None, map(_get_configured_address, others)), _EXTERNAL_ADDRESS]
     script = "ip -json -4 address show scope global\n"
     script += "".join(f"ip -json route get {target} 2>/dev/null\n" for target in targets)
     output = machine.run_script(swarm, image, f"{script}true", network="host")
@@ -53,28 +54,40 @@ def find_address(machine: Machine, others: Sequence[MachineRecord], swarm: str, 
     return choose_address(machine.record, Addresses(devices, sources))
 
 
-def choose_address(machine: MachineRecord, found: Addresses) -> str:
-    """Choose one of a machine's addresses.
+def choose_address(machine: MachineRecord, addresses: Addresses) -> str:
+    """Choose the address at which other machines should reach a machine.
 
     Raises:
-        Unavailable: it lacks the one in `--on`, or nothing tells which one is meant.
+        Unavailable: the machine doesn't have the address given in `--on`, or the choice is
+            ambiguous.
     """
-    own = [one for one, device in found.devices.items() if not device.startswith(_ENGINE_DEVICES)]
-    choices = [machine.address] if machine.address else [_named_address(machine), *found.sources]
+    own = [
+        candidate
+        for candidate, device in addresses.devices.items()
+        if not device.startswith(_ENGINE_DEVICES)
+    ]
+    choices = (
+        [machine.address]
+        if machine.address
+        else [_get_configured_address(machine), *addresses.sources]
+    )
     for address in choices:
-        if address in found.devices:
+        if address in addresses.devices:
             return address
     if len(own) == 1 and not machine.address:
         return own[0]
     problem = f"has no address {machine.address}" if machine.address else "has no obvious address"
     raise Unavailable(
-        f"{machine.name} {problem}; it has {', '.join(own) or 'none'}. Name the one that the other "
-        f"machines can reach: --on {machine.context}=ADDRESS"
+        f"{machine.name} {problem}; it has {', '.join(own) or 'none'}. Pass an address that the "
+        f"other machines can reach with --on {machine.context}=ADDRESS"
     )
 
 
-def _named_address(machine: MachineRecord) -> str:
-    """Return the address in `--on` or in the context; "" for a Unix socket or a tunnel."""
+def _get_configured_address(machine: MachineRecord) -> str:
+    """Return the machine's address from `--on` or its Docker context.
+
+    The result is empty if the context uses a Unix socket or a tunnel.
+    """
     if machine.address:
         return machine.address
     if name := urlsplit(machine.url).hostname:

@@ -1,4 +1,4 @@
-"""Turn `--on` into machines.
+"""Resolve the Docker contexts in the `--on` option to the machines that run a live swarm.
 
 Invariants:
     I1. Only `--on` leads to another machine. The current context is ignored, and a `DOCKER_HOST`
@@ -17,43 +17,43 @@ from pathlib import Path
 from simswarm.live.hosts.plan import MachineRecord
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, LOCAL_SOCKET, context_variables
-from simswarm.worlds.live.docker import connect, engine_errors
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, LOCAL_SOCKET, get_context_variables
+from simswarm.worlds.live.docker import connect, translate_engine_errors
 
 CONNECT_SECONDS = 20
-"""The time limit for an engine's first answer."""
+"""The timeout for an engine's first response."""
 _UNIX = "unix://"
 
 
 def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
-    """Ask the engines of `--on` for their ids; without any, the local one.
+    """Identify the engines listed in `--on`, or the local engine if the list is empty.
 
     Each entry is `CONTEXT` or `CONTEXT=ADDRESS`.
 
     Raises:
-        Unavailable: an entry is wrong, its engine doesn't answer, or two name the same engine.
+        Unavailable: an entry is wrong, its engine doesn't respond, or two name the same engine.
     """
     found: dict[tuple[str, str], MachineRecord] = {}
-    for record in [named_machine(entry) for entry in on] or [named_machine("")]:
+    for record in [parse_machine_entry(entry) for entry in on] or [parse_machine_entry("")]:
         try:
             client = connect(dict(record.variables), CONNECT_SECONDS)
-            with contextlib.closing(client), engine_errors():
+            with contextlib.closing(client), translate_engine_errors():
                 info = client.info()
         except Unavailable as error:
-            hint = "" if on else ". If yours is elsewhere, name its Docker context with --on"
+            hint = "" if on else ". To use a remote engine, pass its Docker context with --on"
             raise Unavailable(f"{record.name}: {error.message}{hint}") from None
         identity = info["ID"], info["Name"]  # The clones of a virtual machine have one id.
         if identity in found:
             raise Unavailable(
                 f"--on: {found[identity].name} and {record.name} are the same engine; "
-                f"name each machine once"
+                f"list each machine only once"
             )
         found[identity] = replace(record, engine_id=info["ID"])
     return tuple(found.values())
 
 
-def named_machine(entry: str) -> MachineRecord:
-    """Describe the machine of one entry of `--on`, or the local one for ""; connect to nothing.
+def parse_machine_entry(entry: str) -> MachineRecord:
+    """Parse one `--on` value without connecting to the machine; "" means the local machine.
 
     Raises:
         Unavailable: the entry is wrong, or leads where hosts must not be started.
@@ -61,7 +61,7 @@ def named_machine(entry: str) -> MachineRecord:
     context, has_address, address = entry.partition("=")
     if has_address and not (context and _is_ipv4(address)):
         raise Unavailable(f"--on {entry}: write CONTEXT or CONTEXT=ADDRESS, with an IPv4 address")
-    variables = context_variables(context or DEFAULT_CONTEXT)
+    variables = get_context_variables(context or DEFAULT_CONTEXT)
     is_default = context in ("", DEFAULT_CONTEXT)
     if is_default and variables["DOCKER_HOST"] == os.environ.get("SIMSWARM_LIVE_HOST"):
         variables = {"DOCKER_HOST": LOCAL_SOCKET}

@@ -1,4 +1,4 @@
-"""Translate the times of a machine into those of the supervisor.
+"""Convert timestamps from a remote machine's clocks to the supervisor's monotonic clock.
 
     sent ──────> the machine reads its clock ──────> received
 
@@ -16,10 +16,10 @@ from typing import NamedTuple
 from simswarm.swarm.base.time import Duration, Instant, Now
 
 DRIFT_DIVISOR = 10_000
-"""Two clocks differ in speed by at most one part in this many."""
+"""The reciprocal of the maximum assumed drift rate between two clocks."""
 
 
-class _Bounds(NamedTuple):
+class _ClockOffsetBounds(NamedTuple):
     low: Duration
     high: Duration
     at: Instant
@@ -29,19 +29,19 @@ class MachineClock:
     """The offset of a machine's monotonic clock from the supervisor's. Times are in nanoseconds."""
 
     def __init__(self) -> None:
-        self._bounds: _Bounds | None = None
+        self._bounds: _ClockOffsetBounds | None = None
         self._offset: Duration = 0
         self._wall_offset: Duration = 0
 
     def add_reading(self, sent: Instant, reading: Now, received: Instant) -> None:
-        """Learn from a round trip."""
+        """Refine the offset estimate with a clock reading taken during one round trip."""
         low, high = reading.mono - received, reading.mono - sent
         if self._bounds is not None:
             drift = abs(received - self._bounds.at) // DRIFT_DIVISOR
             known_low, known_high = self._bounds.low - drift, self._bounds.high + drift
             if known_low <= high and low <= known_high:  # Otherwise a machine was suspended.
                 low, high = max(low, known_low), min(high, known_high)
-        self._bounds = _Bounds(low, high, received)
+        self._bounds = _ClockOffsetBounds(low, high, received)
         # A machine that is the supervisor's own keeps its offset of exactly 0.
         if not low <= self._offset <= high:
             self._offset = (low + high) // 2
@@ -50,13 +50,13 @@ class MachineClock:
     @property
     def precision(self) -> Duration:
         """The largest possible error of a translated time."""
-        assert self._bounds is not None, "a host reads the clock when it is connected"
+        assert self._bounds is not None, "no clock reading yet; connect to the host first"
         return max(self._bounds.high - self._offset, self._offset - self._bounds.low)
 
-    def from_monotonic(self, at: Instant) -> Instant:
-        """Translate a time of the machine's monotonic clock into one of the supervisor's."""
+    def convert_monotonic_time(self, at: Instant) -> Instant:
+        """Convert a time on the machine's monotonic clock to the supervisor's monotonic clock."""
         return at - self._offset
 
-    def from_wall(self, at: Instant) -> Instant:
-        """Translate a time of the machine's wall clock into one of the supervisor's monotonic."""
-        return self.from_monotonic(at - self._wall_offset)
+    def convert_wall_time(self, at: Instant) -> Instant:
+        """Convert a time on the machine's wall clock to the supervisor's monotonic clock."""
+        return self.convert_monotonic_time(at - self._wall_offset)

@@ -1,7 +1,7 @@
-"""Send requests of the Engine API to the dockerd of a host.
+"""A minimal asynchronous Engine API client for the dockerd of a host.
 
-Each request has a connection of its own and no time limit: cancel it to give up. It names no
-version of the API, so the engine uses its newest.
+Each request uses a new connection and has no timeout; cancel its task to abort it. Requests specify
+no API version, so the engine uses its newest.
 """
 
 from __future__ import annotations
@@ -21,29 +21,29 @@ from simswarm.docker.api.object_json import Json
 
 
 class EngineAPI:
-    """The API of one engine.
+    """An asynchronous HTTP client for the API of one Docker Engine.
 
-    All requests raise `ApiError` if the engine refuses, and `OSError` if it doesn't answer.
+    All requests raise `ApiError` if the engine refuses, and `OSError` if it doesn't respond.
     """
 
     def __init__(self, connect: Callable[[], socket.socket]) -> None:
         self._connect = connect
 
     async def get(self, path: str, **query: object) -> Any:
-        """Return the JSON at a path."""
+        """Send a GET request, and return the decoded JSON response."""
         return msgspec.json.decode(await self.send("GET", path, None, **query))
 
     async def post(self, path: str, body: Json | None = None, **query: object) -> Any:
-        """Send JSON, and return the answer's; None if it is empty."""
-        answer = await self.send("POST", path, body, **query)
-        return msgspec.json.decode(answer) if answer.strip() else None
+        """Send a JSON body, and return the decoded response, or None if the response is empty."""
+        response = await self.send("POST", path, body, **query)
+        return msgspec.json.decode(response) if response.strip() else None
 
     async def send(
         self, method: str, path: str, body: Json | None = None, **query: object
     ) -> bytes:
-        """Send a request, and return the body of its answer."""
+        """Send a request, and return the body of its response."""
         content = b"" if body is None else msgspec.json.encode(body)
-        # With HTTP/1.0 the answer has no chunks, and ends with the connection.
+        # With HTTP/1.0 the response has no chunks, and ends with the connection.
         head = (
             f"{method} {quote(path)}?{urlencode(query)} HTTP/1.0\r\nHost: docker\r\n"
             f"Content-Type: application/json\r\nContent-Length: {len(content)}\r\n\r\n"
@@ -51,11 +51,11 @@ class EngineAPI:
         reader, writer = await asyncio.open_unix_connection(sock=self._connect())
         with contextlib.closing(writer):
             writer.write(head.encode() + content)
-            return _body_of(await reader.read())
+            return _parse_response_body(await reader.read())
 
 
-def _body_of(answer: bytes) -> bytes:
-    head, gap, body = answer.partition(b"\r\n\r\n")
+def _parse_response_body(response: bytes) -> bytes:
+    head, gap, body = response.partition(b"\r\n\r\n")
     # dockerd ends all JSON with a newline.
     is_json = b"application/json" in head.lower()
     if not gap or (is_json and body and not body.endswith(b"\n")):

@@ -1,7 +1,7 @@
-"""All hosts of one live swarm: connect to them, and join them to a LAN.
+"""Connect to all hosts of a live swarm, send them commands, and join them to a LAN.
 
-Not here: starting them (`start.py`), the nodes on them (`supervisor/hosted_node.py`), removing them
-(`machine.py`).
+Hosts are started by `start.py` and removed by `machine.py`. The nodes on them are managed by
+`supervisor/hosted_node.py`.
 """
 
 from __future__ import annotations
@@ -20,65 +20,69 @@ from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import HostPlan
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.guest.peers import FULL_SIZE
 from simswarm.worlds.sim.network.faults import NetworkFaults
 
 T = TypeVar("T")
 LONGEST_SILENCE = 30 * SECOND
-"""A host that doesn't answer for this long is lost."""
-ANSWER_SECONDS = 30.0
-"""The time limit for an order during a run."""
+"""The time without a message after which a host is considered lost."""
+RESPONSE_SECONDS = 30.0
+"""The timeout for a command during a run."""
 START_SECONDS = 900.0
-"""The time limit for an order while the hosts start; an emulated machine needs minutes."""
+"""The timeout for a command while the hosts start; an emulated machine needs minutes."""
 
 
 class Fleet:
-    """The streams to all hosts of a swarm."""
+    """The connections to all host containers of a live swarm."""
 
     def __init__(self, label: str, plan: HostPlan) -> None:
         """Connect to hosts that are running.
 
         Raises:
-            Unavailable: a machine doesn't answer, or a host is gone.
+            Unavailable: a machine doesn't respond, or a host is gone.
         """
         self.plan = plan
         self.links = Links(plan)
-        self._faults_told: dict[str, orders.UseFaults] = {}
+        self._faults_sent: dict[str, commands.UseFaults] = {}
         self.hosts: dict[str, Host] = {}
         self.clock_precision: Duration = 0
         """The largest possible error of a host's time, in all checks so far."""
         self._bridge_addresses: dict[str, str] = {}
-        self._told: list[Future[object]] = []
-        """Orders for whose answer nobody waits."""
+        self._pending: list[Future[object]] = []
+        """The pending responses to commands that were sent without waiting."""
         with contextlib.ExitStack() as resources:
             self._connect(label, resources)
             for host in self.hosts.values():
-                _result(host, host.connected)
+                _wait_for_response(host, host.connected)
             self._resources = resources.pop_all()
 
     def _connect(self, label: str, resources: contextlib.ExitStack) -> None:
-        loop = resources.enter_context(_background_loop())
-        machines = {one: resources.enter_context(Machine(one)) for one in self.plan.machines}
+        loop = resources.enter_context(_run_background_loop())
+        machines = {
+            machine: resources.enter_context(Machine(machine)) for machine in self.plan.machines
+        }
         found = {record: machine.find_hosts(label) for record, machine in machines.items()}
         for name in self.plan.names:
-            record, number = self.plan.machine_of(name), self.plan.number(name)
+            record, number = self.plan.get_machine_of_host(name), self.plan.number(name)
             if name not in found[record]:
-                raise Unavailable(f"the host of {name} has ended")
+                raise Unavailable(f"the host container of {name} has exited")
             entry = found[record][name]
             self.hosts[name] = Host(name, number, machines[record], entry["Id"], loop)
             resources.callback(self.hosts[name].close)
             bridge = entry["NetworkSettings"]["Networks"]["bridge"]
             self._bridge_addresses[name] = bridge["IPAddress"]
 
-    def _peers_of(self, host: Host) -> tuple[orders.Peer, ...]:
-        """Return all hosts, each with the address and port at which this one reaches it."""
+    def _list_peers(self, host: Host) -> tuple[commands.Peer, ...]:
+        """Return all hosts, each with the address and port at which `host` can reach it."""
         peers = []
         for name, peer in self.hosts.items():
-            published = None if peer.machine is host.machine else self.plan.published(name)
+            published = (
+                None if peer.machine is host.machine else self.plan.get_published_address(name)
+            )
             address, port = published or (self._bridge_addresses[name], TUNNEL_PORT)
-            peers.append(orders.Peer(peer.number, address, port))
+            peers.append(commands.Peer(peer.number, address, port))
         return tuple(peers)
 
     def start_engines(self) -> str:
@@ -87,83 +91,89 @@ class Fleet:
         Raises:
             Unavailable: an engine doesn't start, or two hosts can't reach each other.
         """
-        self.ask_all(lambda host: orders.JoinLAN(host.number, self._peers_of(host)), NoneType)
-        versions = self.ask_all(lambda host: orders.StartEngine(), str)
+        self.ask_all_hosts(
+            lambda host: commands.JoinLAN(host.number, self._list_peers(host)), NoneType
+        )
+        versions = self.ask_all_hosts(lambda host: commands.StartEngine(), str)
         self._check_lan()
         return versions[self.plan.names[0]]
 
     def _check_lan(self) -> None:
-        """Let each host ping those after it; an answer shows that both directions work."""
+        """Check connectivity by pinging once between each pair of hosts."""
         last = len(self.hosts)
-        sizes = self.ask_all(
-            lambda host: orders.PingPeers(tuple(range(host.number + 1, last + 1))), list[int]
+        sizes = self.ask_all_hosts(
+            lambda host: commands.PingPeers(tuple(range(host.number + 1, last + 1))), list[int]
         )
         for name, host in self.hosts.items():
             for other, size in zip(self.plan.names[host.number :], sizes[name], strict=True):
                 if size < FULL_SIZE:
-                    raise Unavailable(self.plan.explain_cut(name, other, passes_small=size > 0))
+                    raise Unavailable(
+                        self.plan.format_connectivity_error(name, other, passes_small=size > 0)
+                    )
 
-    def ask_all(self, order: Callable[[Host], orders.Order], result_type: type[T]) -> dict[str, T]:
-        """Send each host an order, and return the results by the hosts' names.
+    def ask_all_hosts(
+        self, command: Callable[[Host], commands.Command], result_type: type[T]
+    ) -> dict[str, T]:
+        """Send each host a command, and return the results by the hosts' names.
 
         Raises:
-            Unavailable: an order fails.
+            Unavailable: a command fails.
         """
-        asked = {host: host.ask(order(host), result_type) for host in self.hosts.values()}
-        return {host.name: _result(host, answer) for host, answer in asked.items()}
+        asked = {host: host.ask(command(host), result_type) for host in self.hosts.values()}
+        return {host.name: _wait_for_response(host, response) for host, response in asked.items()}
 
-    def ask(self, name: str, order: orders.Order, result_type: type[T]) -> T:
-        """Send a host an order that takes no time, and return its result.
+    def ask(self, name: str, command: commands.Command, result_type: type[T]) -> T:
+        """Send a host a command that completes immediately, and return its result.
 
         Raises:
-            Unavailable: the order fails.
+            Unavailable: the command fails.
         """
         host = self.hosts[name]
-        return _result(host, host.ask(order, result_type), ANSWER_SECONDS)
+        return _wait_for_response(host, host.ask(command, result_type), RESPONSE_SECONDS)
 
-    def tell(self, name: str, order: orders.Order) -> None:
-        """Send an order without waiting for it; if it fails, `check` raises the error."""
-        self._told.append(self.hosts[name].ask(order, object))
+    def tell(self, name: str, command: commands.Command) -> None:
+        """Send a command to a host without waiting; a failure is raised later by `check`."""
+        self._pending.append(self.hosts[name].ask(command, object))
 
     def check(self, now: Instant) -> None:
-        """Check that all hosts are there, and have carried out what they were told.
+        """Check that all hosts are responsive, and that no command sent with `tell` has failed.
 
         Raises:
-            Unavailable: a stream is lost or silent, or an order has failed.
+            Unavailable: a stream is lost or has timed out, or a command has failed.
         """
         for host in self.hosts.values():
             self.clock_precision = max(self.clock_precision, host.machine.clock.precision)
             if host.lost:
-                raise Unavailable(f"the stream to host {host.name} was lost: {host.lost}")
+                raise Unavailable(f"the connection to host {host.name} was lost: {host.lost}")
             if now - host.last_heard > LONGEST_SILENCE:
                 seconds = LONGEST_SILENCE // SECOND
-                raise Unavailable(f"host {host.name} has not answered for {seconds} s")
-        for answer in [answer for answer in self._told if answer.done()]:
-            self._told.remove(answer)
-            answer.result()
+                raise Unavailable(f"host {host.name} has not responded for {seconds} s")
+        for response in [response for response in self._pending if response.done()]:
+            self._pending.remove(response)
+            response.result()
 
     def apply_faults(self, faults: NetworkFaults) -> None:
-        """Tell each host the faults of the links to it, if they have changed."""
+        """Send each host the faults on its incoming links, if they have changed."""
         for name in self.hosts:
-            order = orders.UseFaults(tuple(self.links.incoming(faults, name)))
-            if self._faults_told.get(name) != order:
-                self._faults_told[name] = order
-                self.tell(name, order)
+            command = commands.UseFaults(tuple(self.links.list_incoming_faults(faults, name)))
+            if self._faults_sent.get(name) != command:
+                self._faults_sent[name] = command
+                self.tell(name, command)
 
     def close(self) -> None:
         """Close all streams; the hosts keep running."""
         self._resources.close()
 
 
-def _result(host: Host, answer: Future[T], seconds: float = START_SECONDS) -> T:
+def _wait_for_response(host: Host, response: Future[T], seconds: float = START_SECONDS) -> T:
     try:
-        return answer.result(seconds)
+        return response.result(seconds)
     except TimeoutError:
-        raise Unavailable(f"host {host.name} doesn't answer") from None
+        raise Unavailable(f"host {host.name} doesn't respond") from None
 
 
 @contextlib.contextmanager
-def _background_loop() -> Iterator[asyncio.AbstractEventLoop]:
+def _run_background_loop() -> Iterator[asyncio.AbstractEventLoop]:
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, name="streams of hosts", daemon=True)
     thread.start()

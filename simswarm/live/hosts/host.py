@@ -1,8 +1,8 @@
-"""The supervisor's end of one host: its stream, orders to its guest agent, and channels.
+"""The supervisor's connection to a host container, for guest agent commands and tunneled sockets.
 
 The stream is served by an event loop in another thread, so every method may block on it.
 
-Invariant: a stream that is lost stays lost. All open and later orders then fail.
+Invariant: a stream that is lost stays lost. All open and later commands then fail.
 """
 
 from __future__ import annotations
@@ -22,22 +22,22 @@ import msgspec
 from simswarm.live.hosts.machine import Machine
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import Instant, Now
-from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.lan import lan_address
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 
 T = TypeVar("T")
 CLOCK_SECONDS = 0.5
-"""The period in which the host's clock is read, which also shows that the host is there."""
+"""The interval between readings of the host's clock, which also serve as heartbeats."""
 FIRST_READINGS = 10
-_RELAY = ("socat", "-", f"UNIX-CONNECT:{orders.AGENT_SOCKET},retry=6000,interval=0.05")
+_RELAY = ("socat", "-", f"UNIX-CONNECT:{commands.AGENT_SOCKET},retry=6000,interval=0.05")
 _DOCKER_HEADER = struct.Struct("!BxxxI")
-"""Docker puts the number of the file descriptor and a length before each part of the output."""
+"""The frame header of Docker's multiplexed output stream: stream number and payload length."""
 _STDOUT = 1
 
 
 class Host:
-    """One running host."""
+    """The supervisor's connection to one running host."""
 
     def __init__(
         self,
@@ -47,22 +47,22 @@ class Host:
         container: str,
         loop: asyncio.AbstractEventLoop,
     ) -> None:
-        """Open the stream; `loop` must be running in another thread.
+        """Open the connection to the host; the event loop `loop` must run in another thread.
 
         Raises:
             Unavailable: the engine refuses it.
         """
         self.name, self.number, self.machine, self.container = name, number, machine, container
         self.address = lan_address(number)
-        self.news: deque[orders.Observation | orders.Exited] = deque()
-        """The messages that are no answers; their reader removes them."""
+        self.news: deque[commands.Observation | commands.Exited] = deque()
+        """Unsolicited messages from the guest agent; the consumer removes them from the queue."""
         self.lost = ""
         """The reason why the stream has ended; empty while it is open."""
         self.last_heard: Instant = time.monotonic_ns()
         self._loop = loop
         self._ids = itertools.count(1)
         self._open: dict[int, tuple[Future[Any], Any]] = {}
-        """The orders without an answer, each with the type of its result."""
+        """The pending commands by id, each with its future and its result type."""
         self._received = bytearray()
         self._unsent: list[bytes] = []
         self._writer: asyncio.StreamWriter | None = None
@@ -71,46 +71,46 @@ class Host:
         # The SDK returns a file for plain sockets, and the connection itself for TLS and ssh.
         self._stream = getattr(self._attached, "_sock", self._attached)
         self.connected: Future[None] = Future()
-        """Done when the agent has answered, and its clock is known."""
-        self._serving = asyncio.run_coroutine_threadsafe(self._serve(), loop)
+        """Done when the agent has responded, and its clock is known."""
+        self._serving = asyncio.run_coroutine_threadsafe(self._serve_connection(), loop)
 
-    def ask(self, order: orders.Order, result_type: type[T]) -> Future[T]:
-        """Send an order. The result is `Unavailable` if it fails, or the stream is lost."""
-        answer: Future[T] = Future()
-        self._loop.call_soon_threadsafe(self._send_order, order, answer, result_type)
-        return answer
+    def ask(self, command: commands.Command, result_type: type[T]) -> Future[T]:
+        """Send a command; the future raises `Unavailable` if it fails or the stream is lost."""
+        response: Future[T] = Future()
+        self._loop.call_soon_threadsafe(self._send_command, command, response, result_type)
+        return response
 
-    def open_channel(self, target: orders.Target) -> socket.socket:
-        """Return a socket to something in the host. It is closed at once if nobody listens."""
+    def open_channel(self, target: commands.Target) -> socket.socket:
+        """Return a socket tunneled to an endpoint in the host; it closes if nothing listens."""
         ours, theirs = socket.socketpair()
         self._loop.call_soon_threadsafe(self._open_channel, target, ours)
         return theirs
 
     def close(self) -> None:
         """Close the stream; the host keeps running."""
-        self._loop.call_soon_threadsafe(self._lose, "the supervisor has closed it")
+        self._loop.call_soon_threadsafe(self._mark_lost, "the supervisor closed the connection")
         self._serving.result()
 
     # ── in the loop's thread ─────────────────────────────────────────────────────────────────
 
-    async def _serve(self) -> None:
+    async def _serve_connection(self) -> None:
         self._loop.add_reader(self._stream.fileno(), self._on_readable)
         ours, theirs = socket.socketpair()
         self._channels.open("agent", theirs)
-        reader, writer = await asyncio.open_connection(sock=ours, limit=orders.MAX_LINE_BYTES)
+        reader, writer = await asyncio.open_connection(sock=ours, limit=commands.MAX_LINE_BYTES)
         self._writer = writer
         writer.writelines(self._unsent)
         if self.lost:
             writer.close()
         reading_clock = asyncio.create_task(self._read_clock())
-        decoder: msgspec.json.Decoder[orders.Message] = msgspec.json.Decoder(orders.Message)
+        decoder: msgspec.json.Decoder[commands.Message] = msgspec.json.Decoder(commands.Message)
         try:
             while (text := await reader.readline()).endswith(b"\n"):
                 self._on_message(decoder.decode(text))
         except (OSError, ValueError, msgspec.MsgspecError) as error:
-            self._lose(str(error))
+            self._mark_lost(str(error))
         finally:
-            self._lose("the guest agent has closed it")
+            self._mark_lost("the guest agent closed the connection")
             reading_clock.cancel()
             await asyncio.wait([reading_clock])
             await self._channels.close()
@@ -121,43 +121,45 @@ class Host:
         with contextlib.suppress(Unavailable):
             for count in itertools.count(1):
                 sent = time.monotonic_ns()
-                reading = await asyncio.wrap_future(self.ask(orders.ReadClock(), Now))
+                reading = await asyncio.wrap_future(self.ask(commands.ReadClock(), Now))
                 self.machine.clock.add_reading(sent, reading, time.monotonic_ns())
                 if count >= FIRST_READINGS:
                     if not self.connected.done():
                         self.connected.set_result(None)
                     await asyncio.sleep(CLOCK_SECONDS)
 
-    def _send_order(self, order: orders.Order, answer: Future[Any], result_type: Any) -> None:
-        if not answer.set_running_or_notify_cancel():
+    def _send_command(
+        self, command: commands.Command, response: Future[Any], result_type: Any
+    ) -> None:
+        if not response.set_running_or_notify_cancel():
             return
         if self.lost:
-            answer.set_exception(self._loss())
+            response.set_exception(self._build_lost_error())
             return
         id = next(self._ids)
-        self._open[id] = (answer, result_type)
-        text = orders.line(orders.Asked(id, order))
+        self._open[id] = (response, result_type)
+        text = commands.encode_line(commands.CommandRequest(id, command))
         if self._writer is None:
             self._unsent.append(text)
         else:
             self._writer.write(text)
 
-    def _open_channel(self, target: orders.Target, local: socket.socket) -> None:
+    def _open_channel(self, target: commands.Target, local: socket.socket) -> None:
         if self.lost:
             local.close()
         else:
             self._channels.open(target, local)
 
-    def _on_message(self, message: orders.Message) -> None:
+    def _on_message(self, message: commands.Message) -> None:
         self.last_heard = time.monotonic_ns()
-        if not isinstance(message, orders.Answered):
+        if not isinstance(message, commands.CommandResponse):
             self.news.append(message)
         elif message.id in self._open:
-            answer, result_type = self._open.pop(message.id)
+            response, result_type = self._open.pop(message.id)
             if message.error:
-                answer.set_exception(Unavailable(f"{self.name}: {message.error}"))
+                response.set_exception(Unavailable(f"{self.name}: {message.error}"))
             else:
-                answer.set_result(msgspec.json.decode(message.result, type=result_type))
+                response.set_result(msgspec.json.decode(message.result, type=result_type))
 
     def _send(self, data: bytes) -> None:
         if self.lost:
@@ -165,16 +167,16 @@ class Host:
         try:
             self._stream.sendall(data)
         except OSError as error:
-            self._lose(str(error))
+            self._mark_lost(str(error))
 
     def _on_readable(self) -> None:
         try:
             data = self._stream.recv(CHUNK_BYTES)
         except OSError as error:
-            self._lose(str(error))
+            self._mark_lost(str(error))
             return
         if not data:
-            self._lose("the host has ended, or its machine has closed the connection")
+            self._mark_lost("the host has exited, or its machine has closed the connection")
         self._received += data
         while len(self._received) >= _DOCKER_HEADER.size:
             descriptor, length = _DOCKER_HEADER.unpack_from(self._received)
@@ -185,17 +187,17 @@ class Host:
                 self._channels.feed(bytes(self._received[_DOCKER_HEADER.size : end]))
             del self._received[:end]
 
-    def _lose(self, why: str) -> None:
+    def _mark_lost(self, reason: str) -> None:
         if self.lost:
             return
-        self.lost = why
+        self.lost = reason
         self._loop.remove_reader(self._stream.fileno())
         if self._writer is not None:
             self._writer.transport.abort()
-        for answer in (self.connected, *(answer for answer, _ in self._open.values())):
-            if not answer.done():
-                answer.set_exception(self._loss())
+        for response in (self.connected, *(response for response, _ in self._open.values())):
+            if not response.done():
+                response.set_exception(self._build_lost_error())
         self._open.clear()
 
-    def _loss(self) -> Unavailable:
-        return Unavailable(f"the stream to host {self.name} was lost: {self.lost}")
+    def _build_lost_error(self) -> Unavailable:
+        return Unavailable(f"the connection to host {self.name} was lost: {self.lost}")

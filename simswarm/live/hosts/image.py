@@ -1,4 +1,4 @@
-"""Build the image of the hosts on a machine: Debian, its Docker engine, and these sources.
+"""Build the Docker image for host containers, which contains Debian, Docker Engine and simswarm.
 
 The tag is a digest of everything that goes in, so an image is built once, and never runs other code
 than the supervisor's.
@@ -22,7 +22,7 @@ from docker import errors
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import RELEASES
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.docker import engine_errors, has_image
+from simswarm.worlds.live.docker import has_image, translate_engine_errors
 
 REPOSITORY = "simswarm-host"
 HERE = Path(__file__).parent
@@ -38,35 +38,35 @@ SOURCES = (
 )
 """The parts of simswarm that run inside a host."""
 LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
-"""A host gets the versions that the supervisor has."""
+"""The libraries installed in a host, pinned to the supervisor's versions."""
 SHOWN_LINES = 8
 _SLOW_STEP = re.compile(r"(apt-get|pip) install")
 KEPT_SECONDS = 7 * 24 * 3600
-"""The age from which a new image replaces others: another installation may still use those."""
+"""The minimum age for deleting a superseded image; another installation may still use it."""
 
 
-def host_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
-    """Return the name of the hosts' image on a machine; build it if it isn't there.
+def ensure_host_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
+    """Return the name of the hosts' image on a machine; build it if it is missing.
 
     Raises:
         Unavailable: there is no base image, or the build fails.
     """
-    files = dict(_build_files())
+    files = dict(_list_build_context_files())
     digest = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
     name = f"{REPOSITORY}:{release}-{digest[:12]}"
-    with engine_errors():
+    with translate_engine_errors():
         if not has_image(machine.client, name):
-            base = _base_image(machine, release, say)
+            base = _ensure_base_image(machine, release, say)
             place = machine.record.name
             say(f"building {name} from {base} on {place}; the first time takes a few minutes")
-            _build(machine, name, base, {**files, "pip.pem": _pip_certificates()}, say)
-            _remove_superseded(machine, name)
+            _build_image(machine, name, base, {**files, "pip.pem": _read_pip_certificates()}, say)
+            _remove_superseded_images(machine, name)
     return name
 
 
-def built_images(machine: Machine) -> dict[str, int]:
-    """Return the names of a machine's images of hosts, each with the Unix time of its build."""
-    with engine_errors():
+def list_host_images(machine: Machine) -> dict[str, int]:
+    """Return the names of the host images on a machine, each with its build time (Unix time)."""
+    with translate_engine_errors():
         return {
             name: image["Created"]
             for image in machine.client.images(REPOSITORY)
@@ -75,16 +75,16 @@ def built_images(machine: Machine) -> dict[str, int]:
         }
 
 
-def _remove_superseded(machine: Machine, newest: str) -> None:
+def _remove_superseded_images(machine: Machine, newest: str) -> None:
     same_release = newest.rpartition("-")[0]
-    for name, created in built_images(machine).items():
+    for name, created in list_host_images(machine).items():
         is_old = created < time.time() - KEPT_SECONDS
         if is_old and name != newest and name.startswith(same_release):
             with contextlib.suppress(errors.APIError):  # A container uses it.
                 machine.client.remove_image(name)
 
 
-def _build_files() -> Iterator[tuple[str, bytes]]:
+def _list_build_context_files() -> Iterator[tuple[str, bytes]]:
     yield "Dockerfile", (HERE / "Dockerfile").read_bytes()
     versions = (f"{library}=={metadata.version(library)}\n" for library in LIBRARIES)
     yield "requirements.txt", "".join(versions).encode()
@@ -93,22 +93,24 @@ def _build_files() -> Iterator[tuple[str, bytes]]:
             yield path.relative_to(PACKAGE.parent).as_posix(), path.read_bytes()
 
 
-def _pip_certificates() -> bytes:
+def _read_pip_certificates() -> bytes:
     path = os.environ.get("PIP_CERT") or os.environ.get("REQUESTS_CA_BUNDLE")
     return Path(path).read_bytes() if path else b""
 
 
-def available_release(machine: Machine, wanted: str, say: Callable[[str], None]) -> str:
-    """Return a release whose base a machine has or can pull: the wanted one, or else the newest.
+def find_available_debian_release(machine: Machine, wanted: str, say: Callable[[str], None]) -> str:
+    """Return a Debian release whose base image is available on a machine or can be pulled.
+
+    The `wanted` release is preferred; the fallback is the newest available release.
 
     Raises:
         Unavailable: there is none.
     """
-    with engine_errors():
+    with translate_engine_errors():
         try:
-            _base_image(machine, wanted, say)
+            _ensure_base_image(machine, wanted, say)
         except Unavailable:
-            present = [release for release in RELEASES if _present_base(machine, release)]
+            present = [release for release in RELEASES if _find_local_base_image(machine, release)]
             if not present:
                 raise
             say(f"{machine.record.name} can't pull debian:{wanted}, and uses {present[0]}")
@@ -116,13 +118,13 @@ def available_release(machine: Machine, wanted: str, say: Callable[[str], None])
     return wanted
 
 
-def _present_base(machine: Machine, release: str) -> str | None:
+def _find_local_base_image(machine: Machine, release: str) -> str | None:
     names = f"debian:{release}", f"debian:{release}-slim"
     return next((name for name in names if has_image(machine.client, name)), None)
 
 
-def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
-    if present := _present_base(machine, release):
+def _ensure_base_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
+    if present := _find_local_base_image(machine, release):
         return present
     base = f"debian:{release}"
     say(f"pulling {base}")
@@ -136,7 +138,7 @@ def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> s
     return base
 
 
-def _build(
+def _build_image(
     machine: Machine, name: str, base: str, files: dict[str, bytes], say: Callable[[str], None]
 ) -> None:
     context = io.BytesIO()

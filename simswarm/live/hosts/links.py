@@ -1,4 +1,4 @@
-"""Translate a scenario's network and its faults into orders for the hosts that receive packets.
+"""Translate a scenario's network settings and link faults into commands for the receiving hosts.
 
 Invariant: a latency of `cluster.network` is the total. The LAN's own latency is part of it, so a
 scenario with measured times doesn't get slower than the machines that were measured.
@@ -12,20 +12,28 @@ from itertools import combinations_with_replacement
 
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.swarm.base.time import MILLISECOND, Duration
-from simswarm.worlds.live.guest.orders import IncomingFault
+from simswarm.worlds.live.guest.commands import IncomingFault
 from simswarm.worlds.sim.distributions import MILLION, U32, sampler
-from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault, NetworkFaults, combined
+from simswarm.worlds.sim.network.faults import (
+    LINK_KINDS,
+    LinkFault,
+    NetworkFaults,
+    merge_link_faults,
+)
 from simswarm.worlds.sim.network.profiles import LinkProfile, Profile, perfect
 
 SHORTEST_DELAY: Duration = MILLISECOND
-"""The relay can't add less. A network whose median is closer to the LAN's own gets no delay."""
+"""The smallest delay that the relay can add; smaller extra latencies are ignored."""
 
 
-def measured_pairs(plan: HostPlan) -> Iterator[tuple[str, str]]:
-    """Yield two hosts for each pair of machines, and for each machine that has several hosts."""
-    for one, other in combinations_with_replacement(plan.machines, 2):
-        sources = [name for name in plan.names if plan.machine_of(name) == one][:1]
-        targets = [name for name in plan.names if plan.machine_of(name) == other]
+def list_latency_probe_pairs(plan: HostPlan) -> Iterator[tuple[str, str]]:
+    """Yield the pairs of hosts between which latency is measured.
+
+    There is one pair for each two machines, and one within each machine that runs several hosts.
+    """
+    for first, second in combinations_with_replacement(plan.machines, 2):
+        sources = [name for name in plan.names if plan.get_machine_of_host(name) == first][:1]
+        targets = [name for name in plan.names if plan.get_machine_of_host(name) == second]
         if sources and (others := [name for name in targets if name not in sources]):
             yield sources[0], others[0]
 
@@ -37,20 +45,20 @@ class Links:
     plan: HostPlan
     profile: Profile = field(default_factory=perfect)
     zones: Mapping[str, str | None] = field(default_factory=dict)
-    """By node."""
+    """The zone of each node, by node name."""
     _own_latency: dict[frozenset[MachineRecord], Duration] = field(default_factory=dict)
 
-    def use_own_latency(self, one: str, other: str, latency: Duration) -> None:
-        """Note the measured time, one way, between the machines of two hosts."""
-        self._own_latency[self._machines(one, other)] = latency
+    def set_measured_latency(self, source: str, target: str, latency: Duration) -> None:
+        """Record the measured one-way latency between the machines of two hosts."""
+        self._own_latency[self._get_machine_pair(source, target)] = latency
 
-    def incoming(self, faults: NetworkFaults, target: str) -> Iterator[IncomingFault]:
-        """Yield all that differs from a plain LAN on the links to a host."""
+    def list_incoming_faults(self, faults: NetworkFaults, target: str) -> Iterator[IncomingFault]:
+        """Yield the faults and added latencies on the links to the host `target`."""
         for source in self.plan.names:
             if source == target:
                 continue
-            number, link = self.plan.number(source), self._link(source, target)
-            own = self._own_latency.get(self._machines(source, target), 0)
+            number, link = self.plan.number(source), self._get_link_profile(source, target)
+            own = self._own_latency.get(self._get_machine_pair(source, target), 0)
             is_slower = sampler(link.latency).at(U32 // 2) - own >= SHORTEST_DELAY
             standing = LinkFault(
                 loss=link.loss,
@@ -60,7 +68,7 @@ class Links:
             )
             for kind in LINK_KINDS:
                 condition = faults.condition(source, target, kind)
-                fault = combined(standing, condition.fault)
+                fault = merge_link_faults(standing, condition.fault)
                 if condition.cut:
                     yield IncomingFault(number, kind, LinkFault(loss=MILLION))
                 elif is_slower:
@@ -68,11 +76,18 @@ class Links:
                 elif fault != LinkFault():
                     yield IncomingFault(number, kind, fault)
 
-    def _link(self, source: str, target: str) -> LinkProfile:
-        one, other = self.zones.get(source), self.zones.get(target)
-        if self.profile.between_zones is not None and one and other and one != other:
+    def _get_link_profile(self, source: str, target: str) -> LinkProfile:
+        source_zone, target_zone = self.zones.get(source), self.zones.get(target)
+        if (
+            self.profile.between_zones is not None
+            and source_zone
+            and target_zone
+            and source_zone != target_zone
+        ):
             return self.profile.between_zones
         return self.profile.link
 
-    def _machines(self, one: str, other: str) -> frozenset[MachineRecord]:
-        return frozenset((self.plan.machine_of(one), self.plan.machine_of(other)))
+    def _get_machine_pair(self, source: str, target: str) -> frozenset[MachineRecord]:
+        return frozenset(
+            (self.plan.get_machine_of_host(source), self.plan.get_machine_of_host(target))
+        )

@@ -1,4 +1,4 @@
-"""A machine, as far as its Docker engine shows it: start hosts there, and remove them.
+"""Start and remove host containers on a machine, through its Docker engine.
 
 Invariant: only containers and volumes with the swarm's label are created and removed.
 """
@@ -17,7 +17,13 @@ from simswarm.live.hosts.choice import CONNECT_SECONDS
 from simswarm.live.hosts.clock import MachineClock
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.docker import NODE, SWARM, connect, engine_errors, selection
+from simswarm.worlds.live.docker import (
+    NODE,
+    SWARM,
+    build_label_filter,
+    connect,
+    translate_engine_errors,
+)
 from simswarm.worlds.live.guest.boot import STATE
 from simswarm.worlds.live.guest.disk import LOOP_DEVICES
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
@@ -25,16 +31,16 @@ from simswarm.worlds.live.interrupts import deferred_interrupts
 
 MEBIBYTE = 1 << 20
 MAX_PIDS = 8192
-"""Processes and threads of one host."""
+"""The maximum number of processes and threads in one host."""
 REMOVE_SECONDS = 120.0
-"""The time limit for the removal of a swarm's hosts."""
+"""The timeout for the removal of a swarm's hosts."""
 _CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE")
-"""Enough for a host, where the engine itself lacks a capability and so can't give all."""
+"""The capabilities that a host needs; used if the engine can't grant `--privileged`."""
 _PORT_IS_TAKEN = ("port is already allocated", "address already in use")
 
 
-def host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
-    """Return the limits of each of a machine's hosts, as far as its kernel can enforce them.
+def compute_host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
+    """Return the resource limits per host container that the machine's kernel can enforce.
 
     Together they get four fifths of the memory. Each gets its share of the CPUs, but at least two:
     a host that is throttled on an idle machine would distort the times.
@@ -50,13 +56,13 @@ def host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
 
 
 class Machine:
-    """A connection to a machine's engine. Methods raise `Unavailable` if it doesn't answer."""
+    """A connection to a machine's engine. Methods raise `Unavailable` if it doesn't respond."""
 
     def __init__(self, record: MachineRecord) -> None:
         """Connect to the engine.
 
         Raises:
-            Unavailable: it doesn't answer, or is another engine than that of the record.
+            Unavailable: it doesn't respond, or is another engine than that of the record.
         """
         self.record = record
         try:
@@ -66,13 +72,13 @@ class Machine:
         self.clock = MachineClock()
         self._is_privileged = True
         self._more_clients: list[Any] = []
-        with engine_errors():
+        with translate_engine_errors():
             self.info: Mapping[str, Any] = self.client.info()
         if self.info["ID"] != record.engine_id:
             self.close()
             raise Unavailable(
                 f"the swarm was started on another engine than the one that is at {record.url} "
-                f"now; delete the swarm's folder if that engine is gone"
+                f"now; delete the swarm's directory if that engine is gone"
             )
 
     def __enter__(self) -> Self:
@@ -86,18 +92,18 @@ class Machine:
             client.close()
 
     def describe(self) -> str:
-        """Return the engine's version, size and system, in words."""
+        """Return a human-readable summary of the engine's version, resources and OS."""
         return "Docker Engine {ServerVersion}, {NCPU} CPUs, {OperatingSystem}".format_map(self.info)
 
     def run_script(self, swarm: str, image: str, script: str, network: str = "none") -> str:
-        """Run a short shell script that may configure its network, and return its output."""
+        """Run a shell script in a temporary container, and return the script's output."""
         settings = self.client.create_host_config(
             network_mode=network,
             cap_add=["NET_ADMIN"] if network == "none" else [],
             device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
             log_config=types.LogConfig(type="json-file"),
         )
-        with deferred_interrupts(), engine_errors():
+        with deferred_interrupts(), translate_engine_errors():
             container = self.client.create_container(
                 image,
                 ["sh", "-c", script],
@@ -116,11 +122,11 @@ class Machine:
         return str(output)
 
     def start_host(self, swarm: str, plan: HostPlan, name: str, image: str) -> None:
-        """Start a host."""
+        """Create and start the host container of the node `name`."""
         # After Ctrl-C the engine would still create it, perhaps later than the search for it.
-        with deferred_interrupts(), engine_errors():
+        with deferred_interrupts(), translate_engine_errors():
             try:
-                self.client.start(self._create(swarm, plan, name, image))
+                self.client.start(self._create_host_container(swarm, plan, name, image))
             except errors.APIError as error:
                 if any(words in str(error) for words in _PORT_IS_TAKEN):
                     raise Unavailable(
@@ -130,12 +136,12 @@ class Machine:
                 if not self._is_privileged or "unable to apply caps" not in str(error):
                     raise
                 self._is_privileged = False
-                self._remove(selection(swarm, name))
+                self._remove_containers(build_label_filter(swarm, name))
                 self.start_host(swarm, plan, name, image)
 
-    def _create(self, swarm: str, plan: HostPlan, name: str, image: str) -> str:
+    def _create_host_container(self, swarm: str, plan: HostPlan, name: str, image: str) -> str:
         labels = {SWARM: swarm, NODE: name}
-        published = plan.published(name)
+        published = plan.get_published_address(name)
         ports = {} if published is None else {f"{TUNNEL_PORT}/udp": published}
         settings = self.client.create_host_config(
             privileged=self._is_privileged,
@@ -145,7 +151,7 @@ class Machine:
             tmpfs={"/run": "exec"},
             mounts=[types.Mount(str(STATE), None, labels=labels)],
             port_bindings=ports,
-            **host_limits(self.info, len(plan.hosts_on(self.record))),
+            **compute_host_limits(self.info, len(plan.list_hosts_on(self.record))),
         )
         if not self._is_privileged:
             settings["CapAdd"] = list(_CAPABILITIES)
@@ -170,23 +176,23 @@ class Machine:
         if self.record.url.startswith("ssh://"):  # sshd allows ten channels in a connection.
             client = connect(dict(self.record.variables), CONNECT_SECONDS)
             self._more_clients.append(client)
-        with engine_errors():
+        with translate_engine_errors():
             return client.exec_start(
                 client.exec_create(container, command, stdin=True), socket=True
             )
 
     def find_hosts(self, swarm: str) -> dict[str, Any]:
         """Return the running hosts of a swarm by name, as the engine lists them."""
-        with engine_errors():
-            found = self.client.containers(filters=selection(swarm))
+        with translate_engine_errors():
+            found = self.client.containers(filters=build_label_filter(swarm))
         return {entry["Labels"][NODE]: entry for entry in found if NODE in entry["Labels"]}
 
     def remove_hosts(self, swarm: str) -> int:
-        """Remove all hosts of a swarm with their volumes, and return their number."""
-        with engine_errors():
-            return self._remove(selection(swarm))
+        """Remove a swarm's host containers and their volumes; return the number of containers."""
+        with translate_engine_errors():
+            return self._remove_containers(build_label_filter(swarm))
 
-    def _remove(self, filters: dict[str, list[str]]) -> int:
+    def _remove_containers(self, filters: dict[str, list[str]]) -> int:
         seen: set[str] = set()
         limit = time.monotonic() + REMOVE_SECONDS
         while True:
@@ -195,7 +201,9 @@ class Machine:
             if not containers and not volumes:
                 return len(seen)
             if time.monotonic() > limit:
-                raise Unavailable(f"the engine doesn't remove {len(containers)} hosts")
+                raise Unavailable(
+                    f"timed out waiting for the engine to remove {len(containers)} hosts"
+                )
             for entry in containers:
                 seen.add(entry["Id"])
                 # The engine may be removing it already.

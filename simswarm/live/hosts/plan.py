@@ -1,4 +1,4 @@
-"""The machines of a live swarm, and the hosts on each."""
+"""Assign the host containers of a live swarm to the machines that will run them."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.versions import OLDEST, Version, version
 
 FIRST_PORT = 14801
-"""With several machines, the first host's tunnel is published on this UDP port, and so on."""
+"""The first of the consecutive UDP ports on which hosts publish their cross-machine tunnels."""
 RELEASES = ("forky", "trixie", "bookworm")
 """The releases of Debian that hosts can run, the newest first."""
 
 
-def release_for(engine: str) -> str:
+def choose_debian_release(engine: str) -> str:
     """Return the release of Debian whose Docker is closest to `cluster.engine`."""
     major = (version(engine) or OLDEST)[0]
     if major <= OLDEST[0]:
@@ -20,8 +20,8 @@ def release_for(engine: str) -> str:
     return "trixie" if major <= 27 else "forky"
 
 
-def version_note(asked: str, running: str) -> str:
-    """Say that the hosts run another version of Docker than `cluster.engine`; else return ""."""
+def describe_version_mismatch(asked: str, running: str) -> str:
+    """Return a note if the hosts' Docker version differs from `cluster.engine`, otherwise ""."""
     wanted: Version = version(asked) or OLDEST
     if (version(running) or ())[: len(wanted)] == wanted:
         return ""
@@ -29,19 +29,19 @@ def version_note(asked: str, running: str) -> str:
 
 
 class MachineRecord(Value, frozen=True, array_like=False):
-    """A machine, with all that is needed to reach it again."""
+    """The connection details of a machine that runs host containers."""
 
     context: str
     """The Docker context; empty for the local engine."""
     variables: tuple[tuple[str, str], ...]
-    """`DOCKER_HOST`, and the variables for TLS."""
+    """The environment variables for connecting: `DOCKER_HOST` and the TLS settings."""
     engine_id: str = ""
     address: str = ""
     """The IPv4 address at which other machines reach its hosts; unused with one machine."""
 
     @property
     def name(self) -> str:
-        """The name in messages."""
+        """The machine's display name."""
         return self.context or "the local engine"
 
     @property
@@ -51,63 +51,67 @@ class MachineRecord(Value, frozen=True, array_like=False):
 
 
 class HostPlan(Value, frozen=True, array_like=False):
-    """The hosts of a swarm. They are dealt out to the machines in turn."""
+    """The assignment of a swarm's hosts to machines, in round-robin order."""
 
     machines: tuple[MachineRecord, ...]
     names: tuple[str, ...]
-    """The nodes, also those that join later."""
+    """The names of all nodes, including those that join later."""
     release: str
-    """The release of Debian, which chooses the version of Docker."""
+    """The Debian release of the hosts, which determines their Docker Engine version."""
 
     def number(self, name: str) -> int:
-        """Return a host's number on the LAN; the first has 1."""
+        """Return a host's number on the LAN, counting from 1."""
         return self.names.index(name) + 1
 
-    def machine_of(self, name: str) -> MachineRecord:
-        """Return the machine that has a host."""
+    def get_machine_of_host(self, name: str) -> MachineRecord:
+        """Return the machine that runs the host `name`."""
         return self.machines[self.names.index(name) % len(self.machines)]
 
-    def hosts_on(self, machine: MachineRecord) -> tuple[str, ...]:
+    def list_hosts_on(self, machine: MachineRecord) -> tuple[str, ...]:
         """Return the names of a machine's hosts."""
         return self.names[self.machines.index(machine) :: len(self.machines)]
 
-    def published(self, name: str) -> tuple[str, int] | None:
-        """Return the address and UDP port of a host on its machine; None with one machine."""
+    def get_published_address(self, name: str) -> tuple[str, int] | None:
+        """Return the IP address and UDP port on which a host is published.
+
+        Return None if all hosts run on a single machine.
+        """
         if len(self.machines) == 1:
             return None
-        return self.machine_of(name).address, FIRST_PORT + self.names.index(name)
+        return self.get_machine_of_host(name).address, FIRST_PORT + self.names.index(name)
 
     def describe(self) -> list[str]:
         """Return the lines that tell the user what will be started, and where."""
-        lines = [f"plan: {plural(len(self.names), 'host')}, each a container with root's powers"]
+        lines = [f"plan: {plural(len(self.names), 'host')}, each a privileged container"]
         for machine in self.machines:
-            hosts = ", ".join(map(self._describe_host, self.hosts_on(machine)))
+            hosts = ", ".join(map(self._describe_host, self.list_hosts_on(machine)))
             lines.append(f"  {machine.name} ({machine.url}): {hosts}")
         ports = "no port is published"
         if len(self.machines) > 1:
             ports = "these ports bypass firewalls such as ufw, and accept only the peers' addresses"
         return [*lines, f"  the hosts' LAN is neither encrypted nor authenticated; {ports}"]
 
-    def explain_cut(self, one: str, other: str, *, passes_small: bool) -> str:
-        """Say what to change if two hosts can't exchange packets, or only small ones."""
-        first, second = self.machine_of(one), self.machine_of(other)
+    def format_connectivity_error(self, source: str, target: str, *, passes_small: bool) -> str:
+        """Return the error message for two hosts that can't exchange full-size packets."""
+        first, second = self.get_machine_of_host(source), self.get_machine_of_host(target)
         if passes_small:
             return (
-                f"only small packets get from {one} on {first.name} to {other} on {second.name} "
-                f"and back: the way needs an MTU of 1500, or must let fragments of UDP pass"
+                f"only small packets get from {source} on {first.name} to {target} on "
+                f"{second.name} and back: the path needs an MTU of 1500, or must allow UDP "
+                f"fragments"
             )
         if first == second:
             return (
-                f"{one} and {other} can't reach each other on {first.name}: let containers on its "
-                f"default bridge talk to each other ('icc' in daemon.json, and its firewall)"
+                f"{source} and {target} can't reach each other on {first.name}: let containers on "
+                f"its default bridge talk to each other ('icc' in daemon.json, and its firewall)"
             )
         ports = f"{FIRST_PORT}-{FIRST_PORT + len(self.names) - 1}"
         return (
-            f"{self._describe_host(one)} and {self._describe_host(other)} can't reach each other: "
-            f"open the UDP ports {ports} between {first.name} and {second.name}, both ways and "
-            f"without NAT, or choose other addresses with --on CONTEXT=ADDRESS"
+            f"{self._describe_host(source)} and {self._describe_host(target)} can't reach each "
+            f"other: open the UDP ports {ports} between {first.name} and {second.name}, both ways "
+            f"and without NAT, or choose other addresses with --on CONTEXT=ADDRESS"
         )
 
     def _describe_host(self, name: str) -> str:
-        published = self.published(name)
+        published = self.get_published_address(name)
         return name if published is None else "{} at {}:{}/udp".format(name, *published)

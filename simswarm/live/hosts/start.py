@@ -12,81 +12,91 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from simswarm.live.hosts.addresses import find_address
-from simswarm.live.hosts.fitness import Lack, engine_lacks, kernel_lacks
-from simswarm.live.hosts.image import available_release, built_images, host_image
+from simswarm.live.hosts.image import (
+    ensure_host_image,
+    find_available_debian_release,
+    list_host_images,
+)
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.hosts.requirements import (
+    MachineProblem,
+    find_engine_problems,
+    find_kernel_problems,
+)
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 
 Say = Callable[[str], None]
 CHECK_LABEL = "check"
-"""The label of the container in which `survey` tries a kernel."""
+"""The label of the container in which `survey` probes a machine's kernel features."""
 
 
 class Survey(NamedTuple):
-    """The outcome of the check of one machine."""
+    """The result of checking whether one machine can run host containers."""
 
     machine: MachineRecord
     engine: str
-    """Its version, size and system, in words."""
-    lacks: list[Lack]
+    """A description of the engine's version, CPU count and operating system."""
+    problems: list[MachineProblem]
 
 
 def survey(plan: HostPlan) -> Iterator[Survey]:
-    """Check each machine, without building anything.
+    """Check whether each machine can run host containers, without building any image.
 
     Raises:
-        Unavailable: a machine doesn't answer.
+        Unavailable: a machine doesn't respond.
     """
     for record in plan.machines:
         with Machine(record) as machine:
-            lacks = engine_lacks(machine, len(plan.hosts_on(record)))
-            if not any(lack.is_fatal for lack in lacks):
-                lacks += _kernel_lacks_if_built(machine)
-            yield Survey(record, machine.describe(), lacks)
+            problems = find_engine_problems(machine, len(plan.list_hosts_on(record)))
+            if not any(problem.is_fatal for problem in problems):
+                problems += _check_kernel_if_image_exists(machine)
+            yield Survey(record, machine.describe(), problems)
 
 
-def _kernel_lacks_if_built(machine: Machine) -> list[Lack]:
-    for image in built_images(machine):
-        return kernel_lacks(machine, CHECK_LABEL, image)
-    hint = "the first run builds it, and then checks the kernel"
-    return [Lack("has no image of hosts yet", hint, is_fatal=False)]
+def _check_kernel_if_image_exists(machine: Machine) -> list[MachineProblem]:
+    for image in list_host_images(machine):
+        return find_kernel_problems(machine, CHECK_LABEL, image)
+    hint = "the first run builds the image, and then checks the kernel"
+    return [MachineProblem("has not built the host image yet", hint, is_fatal=False)]
 
 
 def check_engines(plan: HostPlan, say: Say) -> None:
-    """Check the engines of all machines; change nothing.
+    """Check that the Docker Engine of each machine meets the requirements (read-only).
 
     Raises:
-        Unavailable: one doesn't answer, or can't take its hosts.
+        Unavailable: one doesn't respond, or can't take its hosts.
     """
     for record in plan.machines:
         with Machine(record) as machine:
-            _report(record, engine_lacks(machine, len(plan.hosts_on(record))), say)
+            _report_problems(
+                record, find_engine_problems(machine, len(plan.list_hosts_on(record))), say
+            )
             say(f"live on {record.name}: {machine.describe()}")
 
 
-def with_available_release(plan: HostPlan, say: Say) -> HostPlan:
-    """Return the plan with an older Docker if the first machine can't get the planned one.
+def select_available_debian_release(plan: HostPlan, say: Say) -> HostPlan:
+    """Return the plan, with another Debian release if the planned base image is unavailable.
 
     Raises:
-        Unavailable: the machine doesn't answer, or can get none.
+        Unavailable: the machine doesn't respond, or can get none.
     """
     with Machine(plan.machines[0]) as machine:
-        return replace(plan, release=available_release(machine, plan.release, say))
+        return replace(plan, release=find_available_debian_release(machine, plan.release, say))
 
 
 def prepare_machines(label: str, plan: HostPlan, say: Say) -> HostPlan:
     """Build the image and check the kernel on each machine; return the plan with their addresses.
 
     Raises:
-        Unavailable: a machine doesn't answer, can't build the image, or lacks something.
+        Unavailable: a machine doesn't respond, can't build the image, or fails a check.
     """
     prepared = list(plan.machines)
     for index, record in enumerate(plan.machines):
         with Machine(record) as machine:
-            image = host_image(machine, plan.release, say)
-            _report(record, kernel_lacks(machine, label, image), say)
+            image = ensure_host_image(machine, plan.release, say)
+            _report_problems(record, find_kernel_problems(machine, label, image), say)
             if others := [*prepared[:index], *prepared[index + 1 :]]:
                 address = find_address(machine, others, label, image)
                 prepared[index] = replace(record, address=address)
@@ -97,19 +107,19 @@ def start_hosts(label: str, plan: HostPlan, say: Say) -> None:
     """Show the plan, and start the containers of the hosts.
 
     Raises:
-        Unavailable: a machine doesn't answer, or can't start a host.
+        Unavailable: a machine doesn't respond, or can't start a host.
     """
     for line in plan.describe():
         say(line)
     for record in plan.machines:
         with Machine(record) as machine:
-            image = host_image(machine, plan.release, say)
-            for name in plan.hosts_on(record):
+            image = ensure_host_image(machine, plan.release, say)
+            for name in plan.list_hosts_on(record):
                 machine.start_host(label, plan, name, image)
 
 
-def _report(machine: MachineRecord, lacks: Sequence[Lack], say: Say) -> None:
-    if fatal := [lack.text(machine.name) for lack in lacks if lack.is_fatal]:
+def _report_problems(machine: MachineRecord, problems: Sequence[MachineProblem], say: Say) -> None:
+    if fatal := [problem.text(machine.name) for problem in problems if problem.is_fatal]:
         raise Unavailable("\n".join(fatal))
-    for lack in lacks:
-        say(f"note: {lack.text(machine.name)}")
+    for problem in problems:
+        say(f"note: {problem.text(machine.name)}")

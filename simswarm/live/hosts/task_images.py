@@ -1,7 +1,7 @@
-"""Put the images of tasks into the hosts: copies of the user's own, and else the stand-in.
+"""Load task images into the hosts: a copy of the user's image if it exists, otherwise a stub.
 
 Nothing is pulled. All hosts get an image from the same engine: the first machine that has it, or
-the local one. Not here: the tags in a host (`guest/images.py`).
+the local engine. Images are tagged inside a host by `guest/images.py`.
 """
 
 from __future__ import annotations
@@ -16,94 +16,101 @@ from typing import Any, NamedTuple
 
 from docker import errors
 
-from simswarm.live.hosts.choice import CONNECT_SECONDS, named_machine
+from simswarm.live.hosts.choice import CONNECT_SECONDS, parse_machine_entry
 from simswarm.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.live.hosts.host import Host
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.docker import connect, engine_errors, has_image
-from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.docker import connect, has_image, translate_engine_errors
+from simswarm.worlds.live.guest import commands
 from simswarm.worlds.sim.machine.images import Images
 
 REPOSITORY = "simswarm-copy"
-"""Of the user's images in a host; their tags are their ids."""
+"""The repository name for copies of the user's images in a host, which are tagged by id."""
 
 
 class RealImage(NamedTuple):
-    """One of the user's images, which all hosts have."""
+    """An image from the user's Docker Engine that has been copied to all hosts."""
 
     copy: str
-    """Its name in the hosts."""
+    """The name of the image's copy on the hosts."""
     ports: tuple[int, ...]
     """The TCP ports that it exposes."""
 
 
 class TaskImages:
-    """The images that this supervisor has put into the hosts of a swarm."""
+    """The images that the supervisor has loaded into the hosts of a live swarm."""
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
-        self._images: dict[str, orders.Image] = {}
+        self._images: dict[str, commands.Image] = {}
 
     @property
-    def stand_ins(self) -> list[str]:
-        """The names of the images that the stand-in replaces."""
+    def stub_images(self) -> list[str]:
+        """The names of the images that the stub replaces."""
         return sorted(name for name, image in self._images.items() if not image.copy)
 
     def copy(self, name: str, say: Callable[[str], None]) -> RealImage | None:
-        """Copy one of the user's images to the hosts that lack it; None if no engine has it.
+        """Copy one of the user's images to the hosts that don't have it.
+
+        The result is None if no engine has the image.
 
         Raises:
             Unavailable: an engine fails.
         """
-        with engine_errors(), contextlib.closing(_engines(self._fleet.plan.machines)) as engines:
+        with (
+            translate_engine_errors(),
+            contextlib.closing(_connect_to_engines(self._fleet.plan.machines)) as engines,
+        ):
             for client in engines:
                 try:
                     found = client.inspect_image(name)
                 except errors.APIError:
                     continue
                 tag = found["Id"].rpartition(":")[2]
-                if hosts := [one for one in self._fleet.hosts.values() if not _has(one, tag)]:
+                if hosts := [
+                    host for host in self._fleet.hosts.values() if not _has_image_copy(host, tag)
+                ]:
                     say(f"copying {name} ({found['Size'] / 1e6:.0f} MB) into the hosts")
-                    _load(hosts, client.get_image(found["Id"]), tag)
+                    _load_image_archive(hosts, client.get_image(found["Id"]), tag)
                 exposed = [port.split("/") for port in found["Config"].get("ExposedPorts") or ()]
                 ports = tuple(int(number) for number, protocol in exposed if protocol == "tcp")
                 return RealImage(f"{REPOSITORY}:{tag}", ports)
         return None
 
-    def use(self, order: orders.UseImages) -> None:
-        """Give images their names in all hosts.
+    def use(self, command: commands.UseImages) -> None:
+        """Tag images with their scenario names in all hosts.
 
         Raises:
             Unavailable: an engine refuses.
         """
-        self._fleet.ask_all(lambda host: order, NoneType)
-        for image in order.images:
-            if not (order.only_adds and image.name in self._images):
+        self._fleet.ask_all_hosts(lambda host: command, NoneType)
+        for image in command.images:
+            if not (command.only_adds and image.name in self._images):
                 self._images[image.name] = image
 
     def follow(self, behaviours: Images) -> None:
-        """Tell the hosts of the images whose behaviour has changed."""
+        """Send the hosts the new behavior of each image whose behavior has changed."""
         for name, image in self._images.items():
             if image.behaviour != behaviours.of(name):
                 self._images[name] = replace(image, behaviour=behaviours.of(name))
                 for host in self._fleet.hosts:
-                    self._fleet.tell(host, orders.UseImages((self._images[name],)))
+                    self._fleet.tell(host, commands.UseImages((self._images[name],)))
 
 
 def is_available(machines: Sequence[MachineRecord], name: str) -> bool:
-    """True if hosts on these machines can get a copy of an image.
+    """Return True if an image exists on an engine from which it can be copied to the hosts.
 
     Raises:
-        Unavailable: a machine doesn't answer.
+        Unavailable: a machine doesn't respond.
     """
-    with engine_errors(), contextlib.closing(_engines(machines)) as engines:
+    with translate_engine_errors(), contextlib.closing(_connect_to_engines(machines)) as engines:
         return any(has_image(client, name) for client in engines)
 
 
-def _engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
+def _connect_to_engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
     """Connect to each machine's engine in turn, and then to the local one if there is one."""
     for record in machines:
         with Machine(record) as machine:
@@ -112,14 +119,14 @@ def _engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
         with (
             contextlib.suppress(Unavailable),
             contextlib.closing(
-                connect(dict(named_machine("").variables), CONNECT_SECONDS)
+                connect(dict(parse_machine_entry("").variables), CONNECT_SECONDS)
             ) as local,
         ):
             yield local
 
 
 @contextlib.contextmanager
-def _engine_of(host: Host) -> Iterator[http.client.HTTPConnection]:
+def _connect_to_host_engine(host: Host) -> Iterator[http.client.HTTPConnection]:
     with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
         connection.sock = host.open_channel("engine")
         connection.sock.settimeout(START_SECONDS)
@@ -129,17 +136,17 @@ def _engine_of(host: Host) -> Iterator[http.client.HTTPConnection]:
             raise Unavailable(f"an image can't be copied to {host.name}: {error}") from None
 
 
-def _has(host: Host, tag: str) -> bool:
-    with _engine_of(host) as engine:
+def _has_image_copy(host: Host, tag: str) -> bool:
+    with _connect_to_host_engine(host) as engine:
         engine.request("GET", f"/images/{REPOSITORY}:{tag}/json")
-        with engine.getresponse() as answer:
-            return answer.status == http.HTTPStatus.OK
+        with engine.getresponse() as response:
+            return response.status == http.HTTPStatus.OK
 
 
-def _load(hosts: Sequence[Host], archive: Iterator[bytes], tag: str) -> None:
+def _load_image_archive(hosts: Sequence[Host], archive: Iterator[bytes], tag: str) -> None:
     """Send the output of `docker save` to all hosts at once, and tag the image there."""
     with contextlib.ExitStack() as connections:
-        engines = {host: connections.enter_context(_engine_of(host)) for host in hosts}
+        engines = {host: connections.enter_context(_connect_to_host_engine(host)) for host in hosts}
         for engine in engines.values():
             engine.putrequest("POST", "/images/load?quiet=1")
             engine.putheader("Transfer-Encoding", "chunked")

@@ -1,6 +1,6 @@
 """Follow the traces of all running nodes, and determine up to which time they are complete.
 
-    supervisor ── Mark ──> node ── Reached ──> its trace ──> observed until
+    supervisor ── Mark ──> node ── Watermark ──> its trace ──> observed until
 
 In the file, a quiet node looks the same as one whose trace has stopped. So each node is regularly
 asked to write how far its trace is complete, and the observed time waits for the slowest node. A
@@ -11,7 +11,7 @@ Invariants:
     I1. Everything that a running node observed before `observed_until` has been read.
     I2. A node that writes nothing for `LONGEST_SILENCE` ends the observation.
 
-Not here: nodes whose process has ended, and merging by time (`world.py`).
+`world.py` handles nodes whose process has ended, and merges the traces by time.
 """
 
 from __future__ import annotations
@@ -24,18 +24,18 @@ from simswarm.live.supervisor.node import LiveNode
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.worlds.live.control import Mark
-from simswarm.worlds.live.traces import Entry, Observed, Reached
+from simswarm.worlds.live.traces import Entry, Observed, Watermark
 
 MARK_PERIOD: Duration = 25 * MILLISECOND
-"""Interval between requests to a node while the supervisor has something to do."""
+"""The interval between trace flush (`Mark`) requests while the supervisor has pending work."""
 IDLE_MARK_PERIOD: Duration = 250 * MILLISECOND
 STALL: Duration = SECOND
-"""A silence of this length counts as a fault of this machine that may have had consequences."""
+"""The time without trace output after which a node is reported as stalled."""
 LONGEST_SILENCE: Duration = 30 * SECOND
 
 
-class Unobserved(Unavailable):
-    """A node's actions can't be observed completely any more, so the run can't be judged."""
+class ObservationLostError(Unavailable):
+    """Raised when a node can no longer be fully observed, so the run can't be evaluated."""
 
 
 @dataclass(eq=False, repr=False)
@@ -44,33 +44,33 @@ class TraceFollower:
 
     _hosts: Mapping[str, LiveNode]
     _add: Callable[[str, Entry], None]
-    """Called with each entry and its node's name."""
+    """Callback that receives each trace entry and the name of its node."""
     _on_host_fault: Callable[[str], None]
-    """Called with a description of each fault that this machine causes."""
+    """Callback that receives a description of each unplanned fault of the local machine."""
     _asked: Instant = 0
 
     def read(self, *, is_urgent: bool = True) -> None:
-        """Read new trace lines of all nodes, and ask the nodes to confirm their traces.
+        """Read the new trace lines of all nodes, and request progress markers from the nodes.
 
-        `is_urgent`: something waits for the observed time to move on.
+        Set `is_urgent` if a due callback is waiting for the observed time to advance.
         """
         now = time.monotonic_ns()
         asks = now - self._asked >= (MARK_PERIOD if is_urgent else IDLE_MARK_PERIOD)
         for host in self._hosts.values():
-            self.read_one(host)
+            self.read_node_trace(host)
             if host.is_followed:
-                self._check_silence(host, host.silence(now))
+                self._check_trace_inactivity(host, host.silence(now))
                 if asks:
                     host.send(Mark())
         if asks:
             self._asked = now
 
-    def read_one(self, host: LiveNode) -> bool:
-        """Read one node's new trace lines; False if there are none."""
+    def read_node_trace(self, host: LiveNode) -> bool:
+        """Read one node's new trace lines; return False if there are none."""
         entries = host.read_trace()
         for entry in entries:
             host.reached = max(host.reached, entry.at)
-            if isinstance(entry, Reached):
+            if isinstance(entry, Watermark):
                 continue
             self._add(host.name, entry)
             if isinstance(entry, Observed) and entry.kind == "live.waited":
@@ -84,9 +84,9 @@ class TraceFollower:
         reached = [host.reached for host in self._hosts.values() if host.is_followed]
         return min(now, *reached) if reached else now
 
-    def _check_silence(self, host: LiveNode, silence: Duration) -> None:
+    def _check_trace_inactivity(self, host: LiveNode, silence: Duration) -> None:
         if silence > LONGEST_SILENCE:
-            raise Unobserved(
+            raise ObservationLostError(
                 f"{host.name} has written nothing to its trace for {silence // SECOND} s although "
                 f"its process is running: its disk hangs, or the process is suspended"
             )
@@ -94,5 +94,7 @@ class TraceFollower:
             host.stalled = silence
         elif host.stalled:
             lasted = f"{host.stalled / SECOND:.1f} s"
-            self._on_host_fault(f"{host.name} was stalled for {lasted}: its disk or its process")
+            self._on_host_fault(
+                f"{host.name} was stalled for {lasted} by a slow disk or a blocked process"
+            )
             host.stalled = 0

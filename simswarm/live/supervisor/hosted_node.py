@@ -1,9 +1,9 @@
-"""A node whose process runs in a host, and is reached through that host's stream.
+"""Control a node process that runs inside a host container.
 
 Invariant: when `ended` reports an end, the whole trace has arrived. `kill` doesn't wait for that,
-so that several nodes die at once; `complete_until` holds the observed time back instead.
+so that several nodes die at once; `get_trace_complete_time` holds the observed time back instead.
 
-Not here: the host (`live/hosts/`), what it does with an order (`live/guest/`).
+Hosts are managed by `live/hosts/`, and execute commands in `worlds/live/guest/`.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ from concurrent.futures import Future
 from types import NoneType
 from typing import TYPE_CHECKING, NamedTuple
 
-from simswarm.live.supervisor.following import Unobserved
+from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.node import Ending, LiveNode
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.control import ProcessConfig, Report, write_config
-from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.control import ProcessConfig, Report, encode_config
+from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.boot import START_SECONDS, STATE
 from simswarm.worlds.live.guest.lan import GOSSIP_PORT, NODE_PORT
 from simswarm.worlds.live.guest.power import NODE_DISK, NODE_SOCKET
-from simswarm.worlds.live.sharedkey import KEY_FILE, shared_key
-from simswarm.worlds.live.traces import Line, TraceLines
+from simswarm.worlds.live.sharedkey import KEY_FILE, load_or_create_shared_key
+from simswarm.worlds.live.traces import Line, TraceDecoder
 
 if TYPE_CHECKING:  # It needs the extra `live`.
     from simswarm.live.hosts.fleet import Fleet
 
 TRACE_SECONDS = 30.0
-"""The time limit for the rest of the trace of a node that has ended."""
+"""The timeout for receiving the rest of a node's trace after the node has exited."""
 
 
-class _Kill(NamedTuple):
+class _ProcessKillRecord(NamedTuple):
     at: Instant
     reached: Instant
     """The trace was complete up to this time."""
@@ -46,7 +46,7 @@ class _Kill(NamedTuple):
 
 
 class HostedNode(LiveNode):
-    """One node in its host."""
+    """A live node whose process runs inside a host container."""
 
     start_seconds = START_SECONDS
 
@@ -61,15 +61,15 @@ class HostedNode(LiveNode):
         self._fleet = fleet
         self._host = fleet.hosts[self.name]
         self._started: Future[None] | None = None
-        self._exit: orders.Exited | None = None
+        self._exit: commands.Exited | None = None
         self._trace_channel = self._host.open_channel("trace")
         self._trace_size = 0
         """The bytes of the trace that have arrived."""
         self._unread = bytearray()
-        self._lines = TraceLines(f"the trace of {self.name}")
+        self._lines = TraceDecoder(f"the trace of {self.name}")
         self._skipped_until: Instant = 0
-        self._kills: list[_Kill] = []
-        """Those before which the trace may still be incomplete."""
+        self._kills: list[_ProcessKillRecord] = []
+        """The kills for which the end of the trace may not have arrived yet."""
 
     def _start_process(self) -> None:
         config = replace(
@@ -80,26 +80,30 @@ class HostedNode(LiveNode):
             endpoint=(self._host.address, NODE_PORT),
             gossip_port=GOSSIP_PORT,
         )
-        key = shared_key((self._state.path / self.process_config.socket).with_name(KEY_FILE))
+        key = load_or_create_shared_key(
+            (self._state.path / self.process_config.socket).with_name(KEY_FILE)
+        )
         self._exit = None
-        self._started = self._host.ask(orders.StartNode(write_config(config), key), NoneType)
+        self._started = self._host.ask(commands.StartNode(encode_config(config), key), NoneType)
 
     async def _connect(self) -> socket.socket:
         while self._started is not None and not self._started.done():
             await asyncio.sleep(0.02)
         if self.paused:  # It had no process yet when it was paused.
-            self._suspend()
+            self._suspend_process()
         return self._host.open_channel("node")
 
     def _kill_process(self, lose: str, containers: str) -> None:
-        order = orders.PowerOff(lose) if containers == "die" else orders.Kill("node")
+        command = commands.PowerOff(lose) if containers == "die" else commands.Kill("node")
         now = time.monotonic_ns()
         reached = self.reached if self.is_followed else now
-        self._kills.append(_Kill(now, reached, self._host.ask(order, int)))
+        self._kills.append(_ProcessKillRecord(now, reached, self._host.ask(command, int)))
         if containers == "stop":  # The next dockerd stops them.
-            self._kills.append(_Kill(now, reached, self._host.ask(orders.Kill("engine"), int)))
+            self._kills.append(
+                _ProcessKillRecord(now, reached, self._host.ask(commands.Kill("engine"), int))
+            )
 
-    def complete_until(self, now: Instant) -> Instant:
+    def get_trace_complete_time(self, now: Instant) -> Instant:
         """Return the time up to which the traces of killed processes have been read.
 
         Raises:
@@ -108,25 +112,25 @@ class HostedNode(LiveNode):
         while self._kills:
             at, reached, size = self._kills[0]
             if size.done() and size.exception():
-                raise Unobserved(str(size.exception()))
+                raise ObservationLostError(str(size.exception()))
             if not size.done() or self._trace_size < size.result():
                 if now - at > TRACE_SECONDS * SECOND:
-                    raise Unobserved(f"the end of the trace of {self.name} has not arrived")
+                    raise ObservationLostError(f"timed out reading the rest of {self.name}'s trace")
                 return reached
             del self._kills[0]
         return now
 
-    def _suspend(self) -> None:
-        self._fleet.tell(self.name, orders.Signal("node", "SIGSTOP"))
+    def _suspend_process(self) -> None:
+        self._fleet.tell(self.name, commands.Signal("node", "SIGSTOP"))
 
-    def _continue(self) -> None:
-        self._fleet.tell(self.name, orders.Signal("node", "SIGCONT"))
+    def _resume_process(self) -> None:
+        self._fleet.tell(self.name, commands.Signal("node", "SIGCONT"))
 
-    def on_exited(self, exit: orders.Exited) -> None:
-        """Note that the process has ended by itself."""
+    def on_exited(self, exit: commands.Exited) -> None:
+        """Record that the node's process has exited without being killed by the supervisor."""
         self._exit = exit
 
-    def _ending(self) -> Ending | None:
+    def _poll_process_exit(self) -> Ending | None:
         if self._exit is not None:
             ending = self._describe_exit(self._exit.code)
         elif self._started is not None and self._started.done() and self._started.exception():
@@ -134,17 +138,17 @@ class HostedNode(LiveNode):
         else:
             return None
         try:
-            self._receive_trace_up_to(self._fleet.ask(self.name, orders.PowerOff("nothing"), int))
+            self._receive_trace_up_to(self._fleet.ask(self.name, commands.PowerOff("nothing"), int))
         except Unavailable as error:
-            raise Unobserved(error.message) from None
+            raise ObservationLostError(error.message) from None
         return ending
 
     @property
-    def _log_place(self) -> str:
+    def _log_location(self) -> str:
         return f"docker exec {self._host.container[:12]} cat {STATE}/node.log"
 
     def log_tail(self) -> str:
-        return self._fleet.ask(self.name, orders.ReadLog("node"), str)
+        return self._fleet.ask(self.name, commands.ReadLog("node"), str)
 
     # ── the trace ────────────────────────────────────────────────────────────────────────────
 
@@ -155,11 +159,11 @@ class HostedNode(LiveNode):
         lines = self._lines.feed(bytes(self._unread))
         self._unread.clear()
         clock = self._host.machine.clock
-        translated = (replace(line, at=clock.from_monotonic(line.at)) for line in lines)
+        translated = (replace(line, at=clock.convert_monotonic_time(line.at)) for line in lines)
         return [line for line in translated if line.at >= self._skipped_until]
 
     def _receive_trace(self) -> bool:
-        """Receive the next bytes of the trace; False if the stream is lost."""
+        """Receive the next bytes of the trace; return False if the stream is lost."""
         data = self._trace_channel.recv(1 << 20)
         self._unread += data
         self._trace_size += len(data)
@@ -171,14 +175,14 @@ class HostedNode(LiveNode):
             while self._trace_size < size and self._receive_trace():
                 pass
         if self._trace_size < size:
-            raise Unavailable(f"the end of the trace of {self.name} has not arrived")
+            raise Unavailable(f"timed out reading the rest of {self.name}'s trace")
 
     def skip_trace(self) -> None:
         self._skipped_until = time.monotonic_ns()
 
     @property
     def is_trace_torn(self) -> bool:
-        return self._lines.is_torn
+        return self._lines.ends_mid_line
 
     def close(self) -> None:
         super().close()

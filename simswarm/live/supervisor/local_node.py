@@ -2,7 +2,7 @@
 
 Invariants:
     I1. The journal names a process before and after its start (`live/supervisor/state.py`).
-    I2. An order to a stopped (SIGSTOP) process waits in its socket.
+    I2. A command to a stopped (SIGSTOP) process waits in its socket.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from simswarm.files.userfiles import appending, remove_file
+from simswarm.files.userfiles import open_for_append, remove_file
 from simswarm.live.supervisor.node import Ending, LiveNode
 from simswarm.live.supervisor.processes import NODE_MODULE, start_process
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
-from simswarm.worlds.live.control import ProcessConfig, Report, write_config
+from simswarm.worlds.live.control import ProcessConfig, Report, encode_config
 from simswarm.worlds.live.traces import Line, TraceReader
 
 _POLL_SECONDS = 0.02
 LOG_LINES = 5
 SOCKET_PATH_LIMIT = 100
-"""In bytes; the address of a Unix socket has room for 104 on macOS and 108 on Linux."""
+"""The maximum length of a Unix socket path in bytes; macOS allows 104 and Linux 108."""
 
 
 class LocalNode(LiveNode):
@@ -48,10 +48,10 @@ class LocalNode(LiveNode):
         self._child: subprocess.Popen[bytes] | None = None
 
     def _start_process(self) -> None:
-        config_file = self._state.write_config(self.name, write_config(self.process_config))
+        config_file = self._state.write_config(self.name, encode_config(self.process_config))
         remove_file(self._state.path / self.process_config.socket)
         self._state.note(starting=self.name, boot=self.boot_number)
-        with appending(self._state.node(self.name) / "log") as log:
+        with open_for_append(self._state.node(self.name) / "log") as log:
             label, folder = self.process_config.swarm, self._state.path
             self._child = start_process(
                 NODE_MODULE, [str(config_file)], label, folder=folder, log=log.fileno()
@@ -67,36 +67,36 @@ class LocalNode(LiveNode):
 
     def _kill_process(self, lose: str, containers: str) -> None:
         send_signal(self.pid, signal.SIGKILL)
-        self._collect("killed")
+        self._reap_process("killed")
         if lose == "disk":
             shutil.rmtree(self._state.disk_folder(self.name), ignore_errors=True)
 
-    def _suspend(self) -> None:
+    def _suspend_process(self) -> None:
         send_signal(self.pid, signal.SIGSTOP)
 
-    def _continue(self) -> None:
+    def _resume_process(self) -> None:
         send_signal(self.pid, signal.SIGCONT)
 
-    def _ending(self) -> Ending | None:
+    def _poll_process_exit(self) -> Ending | None:
         runs = is_running(self.pid) if self._child is None else self._child.poll() is None
         if runs:
             return None
         ending = self._describe_exit(None if self._child is None else self._child.returncode)
-        self._collect(ending.reason)
+        self._reap_process(ending.reason)
         return ending
 
-    def _collect(self, reason: str) -> None:
+    def _reap_process(self, reason: str) -> None:
         self._state.note(ended=self.name, boot=self.boot_number, pid=self.pid, how=reason)
         if self._child is not None:
             self._child.wait()
             self._child = None
 
     @property
-    def _log_place(self) -> str:
+    def _log_location(self) -> str:
         return str(self._state.path / "nodes" / self.name / "log")
 
     def log_tail(self) -> str:
-        lines = Path(self._log_place).read_text(errors="replace").splitlines()
+        lines = Path(self._log_location).read_text(errors="replace").splitlines()
         return "\n".join(lines[-LOG_LINES:])
 
     def read_trace(self) -> list[Line]:
@@ -107,7 +107,7 @@ class LocalNode(LiveNode):
 
     @property
     def is_trace_torn(self) -> bool:
-        return self._trace.is_torn
+        return self._trace.ends_mid_line
 
     def close(self) -> None:
         super().close()
@@ -117,10 +117,10 @@ class LocalNode(LiveNode):
 
 
 def _connect_to(path: Path) -> socket.socket:
-    """Connect to a Unix socket without waiting, however long its path is.
+    """Open a non-blocking connection to a Unix socket, working around the path length limit.
 
     Raises:
-        OSError: nobody accepts connections there.
+        OSError: no process is listening on the socket.
     """
     with contextlib.ExitStack() as cleanup:
         if len(os.fsencode(path)) > SOCKET_PATH_LIMIT:

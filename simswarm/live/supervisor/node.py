@@ -1,12 +1,12 @@
-"""A supervisor's handle of one node: its process, its control connection, its trace.
+"""The supervisor's handle for a live node's process, control connection and trace.
 
     absent ──start──> starting ──Listening──> listening ──Start──> up ──kill, halt──> absent
 
-Orders to a process whose connection isn't open yet wait for it; orders to a process that has ended
-are lost, as with a machine without power.
+Commands to a process whose connection isn't open yet wait for it; commands to a process that has
+ended are lost, as with a machine without power.
 
-Not here: starting and ending the process (`local_node.py`, `hosted_node.py`), the whole swarm
-(`world.py`), the process itself (`live/node_process.py`).
+Subclasses in `local_node.py` and `hosted_node.py` start and stop the process, whose code is in
+`worlds/live/node_process.py`. `world.py` manages the swarm as a whole.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from simswarm.worlds.live.control import (
     Booted,
     CancelCall,
     ClientCall,
+    ControlCommand,
     Halted,
     Listening,
-    Order,
     ProcessConfig,
     Report,
-    line,
-    read_report,
+    decode_report,
+    encode_line,
 )
 from simswarm.worlds.live.node_process import (
     BUG,
@@ -47,13 +47,13 @@ from simswarm.worlds.live.traces import Line
 
 
 class Ending(NamedTuple):
-    """The end of a process that this supervisor didn't end."""
+    """Describes a process exit that this supervisor didn't cause."""
 
     reason: str
     was_stopped: bool = False
-    """The user has stopped it gracefully."""
+    """True if the node was stopped gracefully."""
     is_trace_incomplete: bool = False
-    """Its trace may be incomplete."""
+    """True if the node's trace may be incomplete."""
 
 
 class LiveNode(ABC):
@@ -74,18 +74,18 @@ class LiveNode(ABC):
         self.boot_number = 0
         self.paused = False
         self.up = False
-        """Its process was started and has not ended; it may be paused."""
+        """True if the node's process was started and has not exited; it may be paused."""
         self.should_run = False
-        """The node should be running: it was started, and nobody has stopped it since."""
+        """True if the node was started and has not been stopped deliberately since."""
         self.booted = False
-        """The process has reported that the node runs."""
+        """True once the process has reported that the node is running."""
         self.started_at: Instant = 0
         self.reached: Instant = 0
         """The time (CLOCK_MONOTONIC) up to which its trace is complete."""
         self.stalled: Duration = 0
-        """Time for which its trace has been stalled; 0: it isn't."""
+        """The duration of the current stall of the node's trace; 0 if it isn't stalled."""
         self._running_since: Instant = 0
-        """Since when it has been able to write its trace; 0 until the process is connected."""
+        """The time at which the process last connected or resumed; 0 until it is connected."""
         self._halt_report: Halted | None = None
         self.endpoint: Endpoint | None = None
         self.pid = 0
@@ -97,31 +97,31 @@ class LiveNode(ABC):
 
     @property
     def listening(self) -> bool:
-        """True if the process has reported the address of its node."""
+        """True if the node's process has reported its listening address."""
         return self._writer is not None
 
     @property
     def is_followed(self) -> bool:
-        """True if its trace is expected to grow."""
+        """True if the node's trace is expected to grow: its process is connected and not paused."""
         return self.up and self._running_since > 0 and not self.paused
 
     def silence(self, now: Instant) -> Duration:
-        """Return how long an expected entry in its trace has been missing."""
+        """Return the time since the node's trace last advanced, or since the node resumed."""
         return now - max(self.reached, self._running_since)
 
-    def complete_until(self, now: Instant) -> Instant:
+    def get_trace_complete_time(self, now: Instant) -> Instant:
         """Return the time up to which the traces of killed processes have been read."""
         return now
 
     def use(self, config: ProcessConfig) -> None:
-        """Use this configuration from the next boot on."""
+        """Set the configuration that the node will use from its next boot on."""
         self.process_config, self.config = config, config.node
 
     # ── the process ──────────────────────────────────────────────────────────────────────────
 
     def start(self, loop: asyncio.AbstractEventLoop) -> None:
         """Start a process for the node's next boot."""
-        assert not self.up, "it runs already"
+        assert not self.up, "cannot start a node process that is already running"
         self.boot_number += 1
         self._state.mark_stopped(self.name, stopped=False)
         # This process observes nothing before this time.
@@ -135,28 +135,28 @@ class LiveNode(ABC):
         self._link = loop.create_task(self._read_reports())
 
     def kill(self, lose: str, containers: str) -> None:
-        """End the process at once; the node stays down until somebody starts it."""
+        """Kill the process; the node stays down until it is started explicitly."""
         self._state.mark_stopped(self.name)
         self._kill_process(lose, containers)
         self._on_exit()
 
     def pause(self) -> None:
-        """Send SIGSTOP."""
+        """Suspend the node's process with SIGSTOP."""
         self.paused = True
-        self._suspend()
+        self._suspend_process()
 
     def resume(self) -> None:
-        """Send SIGCONT."""
+        """Resume the node's process with SIGCONT."""
         self.paused = False
         if self.listening:
             self._running_since = time.monotonic_ns()
-        self._continue()
+        self._resume_process()
 
     def ended(self) -> Ending | None:
-        """Return how the process ended, if it has ended by itself since the last call."""
+        """Return the exit details if the process has exited on its own since the last call."""
         if not self.up or self.listening:  # Its last report comes before the connection's end.
             return None
-        ending = self._ending()
+        ending = self._poll_process_exit()
         if ending is not None:
             self._on_exit()
         return ending
@@ -168,17 +168,17 @@ class LiveNode(ABC):
             code = halted.code
         match code:
             case None:
-                reason = "its process was killed"
+                reason = "the node's process was killed"
             case _ if code < 0:
-                reason = f"its process was killed by {signal.Signals(-code).name}"
+                reason = f"the node's process was killed by {signal.Signals(-code).name}"
             case _ if code == TRACE_FAILED:
                 reason = "can't write its trace"
             case _ if code == BUG:
-                reason = f"a bug in simswarm (see {self._log_place})"
+                reason = f"a bug in simswarm (see {self._log_location})"
             case _ if code == START_FAILED:
-                reason = f"it could not start (see {self._log_place})"
+                reason = f"the node could not start (see {self._log_location})"
             case _:
-                reason = f"its process ended with code {code}"
+                reason = f"the node's process exited with code {code}"
         if halted is not None:
             reason = halted.reason
         return Ending(
@@ -204,19 +204,19 @@ class LiveNode(ABC):
     def _kill_process(self, lose: str, containers: str) -> None: ...
 
     @abstractmethod
-    def _suspend(self) -> None: ...
+    def _suspend_process(self) -> None: ...
 
     @abstractmethod
-    def _continue(self) -> None: ...
+    def _resume_process(self) -> None: ...
 
     @abstractmethod
-    def _ending(self) -> Ending | None:
-        """Return how the process ended; None if it runs."""
+    def _poll_process_exit(self) -> Ending | None:
+        """Return the exit details of the node's process, or None if it is still running."""
 
     @property
     @abstractmethod
-    def _log_place(self) -> str:
-        """The place where a user finds the node's log."""
+    def _log_location(self) -> str:
+        """The path or command with which a user can read the node's log."""
 
     @abstractmethod
     def log_tail(self) -> str:
@@ -224,27 +224,27 @@ class LiveNode(ABC):
 
     @abstractmethod
     def read_trace(self) -> list[Line]:
-        """Return the new lines of its trace, with times on the supervisor's monotonic clock."""
+        """Return the node's new trace entries, timestamped on the supervisor's monotonic clock."""
 
     @abstractmethod
     def skip_trace(self) -> None:
-        """Skip what the node has observed so far."""
+        """Discard the trace entries that the node has written so far."""
 
     @property
     @abstractmethod
     def is_trace_torn(self) -> bool:
-        """True if the trace, as far as it was read, ends in the middle of a line."""
+        """True if the trace data read so far ends with an incomplete line."""
 
     # ── the control connection ───────────────────────────────────────────────────────────────
 
-    def send(self, order: Order) -> None:
-        """Send an order, once the connection is open."""
+    def send(self, command: ControlCommand) -> None:
+        """Send a command, once the connection is open."""
         if not self.up:
             return
         if self._writer is None:
-            self._waiting.append(line(order))
+            self._waiting.append(encode_line(command))
         else:
-            self._writer.write(line(order))
+            self._writer.write(encode_line(command))
 
     def call(self, call: Call) -> None:
         """Send a client's request to the node."""
@@ -262,14 +262,14 @@ class LiveNode(ABC):
         reader, writer = await asyncio.open_unix_connection(sock=connection, limit=MAX_LINE_BYTES)
         try:
             while text := await reader.readline():
-                report = read_report(text)
+                report = decode_report(text)
                 match report:
                     case Listening(endpoint=endpoint, pid=pid, booted=booted):
                         self.endpoint, self.pid, self.booted = endpoint, pid, booted
                         self._running_since = time.monotonic_ns()
                         self._writer = writer
-                        for order in self._waiting:
-                            writer.write(order)
+                        for command in self._waiting:
+                            writer.write(command)
                         self._waiting.clear()
                     case Booted():
                         self.booted = True

@@ -1,4 +1,4 @@
-"""Count notes that repeat, so that each is shown once."""
+"""Deduplicate repeated warnings, counting their occurrences."""
 
 from __future__ import annotations
 
@@ -8,39 +8,39 @@ from typing import NamedTuple
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 _SECONDS = re.compile(r"\b[0-9]+\.[0-9] s\b")
-"""Notes that differ only in a measured time are the same note."""
+"""Matches durations in warnings, so that they can be ignored during deduplication."""
 
 
-class _Note(NamedTuple):
+class _RepeatedWarning(NamedTuple):
     text: str
     first: Instant
     last: Instant
     times: int
 
 
-class RepeatedNotes:
-    """Notes in the order of their first occurrence."""
+class DeduplicatedWarnings:
+    """A deduplicated list of warnings, in order of first occurrence."""
 
     def __init__(self) -> None:
-        self._notes: dict[str, _Note] = {}
+        self._notes: dict[str, _RepeatedWarning] = {}
 
     def add(self, text: str, at: Instant) -> bool:
-        """Count a note; True if it is new."""
+        """Record an occurrence of a warning; return True if it is the first occurrence."""
         key = _SECONDS.sub("", text)
-        note = self._notes.get(key, _Note(text, at, at, 0))
+        note = self._notes.get(key, _RepeatedWarning(text, at, at, 0))
         self._notes[key] = note._replace(last=at, times=note.times + 1)
         return note.times == 0
 
     def move_origin(self, delay: Duration) -> None:
-        """Count the times so far from a later t = 0."""
+        """Shift the recorded times after t = 0 has moved later by `delay`."""
         for key, note in self._notes.items():
             self._notes[key] = note._replace(first=note.first - delay, last=note.last - delay)
 
     def lines(self) -> list[str]:
-        """Return each note as it was first written, with its times."""
-        return [f"{note.text} ({_when(note)})" for note in self._notes.values()]
+        """Format each warning with its original text and the times at which it occurred."""
+        return [f"{note.text} ({_format_occurrence_times(note)})" for note in self._notes.values()]
 
 
-def _when(note: _Note) -> str:
+def _format_occurrence_times(note: _RepeatedWarning) -> str:
     first, last = f"{note.first / SECOND:.1f} s", f"{note.last / SECOND:.1f} s"
     return f"at {first}" if note.times == 1 else f"{note.times:,} times from {first} to {last}"

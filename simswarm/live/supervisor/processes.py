@@ -1,14 +1,14 @@
-"""Start the processes of a live swarm, and find them again.
+"""Start the processes of a live swarm, and look them up by command line.
 
     python -P -m MODULE ARGUMENT… LABEL
 
 Invariants:
     I1. A process belongs to a swarm if this user runs it and its command line ends with the swarm's
         label. So it is found even if its supervisor was killed before it could record the start,
-        and whatever the swarm's folder is called by now. No process id is read from a file.
-    I2. A process works in the swarm's folder, so its relative paths survive a rename.
+        and whatever the swarm's directory is called by now. No process id is read from a file.
+    I2. A process works in the swarm's directory, so its relative paths survive a rename.
 
-Not here: ending them (`takedown.py`).
+The processes are stopped by `takedown.py`.
 """
 
 from __future__ import annotations
@@ -21,14 +21,17 @@ from pathlib import Path
 from simswarm.interpreter import python_command
 
 NODE_MODULE = "simswarm.worlds.live.node_process"
-KEEPER_MODULE = "simswarm.live.keeper"
+WATCHDOG_MODULE = "simswarm.live.watchdog"
 API_MODULE = "simswarm.live.api.server"
 
 
 def start_process(
     module: str, arguments: Sequence[str], label: str, *, folder: Path, log: int
 ) -> subprocess.Popen[bytes]:
-    """Start a process of a swarm in its folder; `log` is the descriptor for its output."""
+    """Start a Python module as a process in the swarm's directory.
+
+    `log` is the file descriptor that receives the output of the process.
+    """
     return subprocess.Popen(
         python_command("-m", module, *arguments, label),
         cwd=folder,
@@ -40,29 +43,29 @@ def start_process(
     )
 
 
-def node_processes(label: str) -> dict[int, str]:
+def find_node_processes(label: str) -> dict[int, str]:
     """Return the process ids of a swarm's running nodes, with the nodes' names."""
-    return {pid: Path(config).parent.name for pid, config in _find(NODE_MODULE, label)}
+    return {pid: Path(config).parent.name for pid, config in _find_processes(NODE_MODULE, label)}
 
 
-def keeper_processes(label: str) -> list[int]:
-    """Return the process ids of a swarm's keepers, except for the calling process."""
-    return [pid for pid, _ in _find(KEEPER_MODULE, label) if pid != os.getpid()]
+def find_watchdog_processes(label: str) -> list[int]:
+    """Return the process ids of a swarm's watchdogs, except for the calling process."""
+    return [pid for pid, _ in _find_processes(WATCHDOG_MODULE, label) if pid != os.getpid()]
 
 
-def api_processes(label: str) -> dict[int, str]:
+def find_api_processes(label: str) -> dict[int, str]:
     """Return the process ids of the servers of a swarm's Engine API, with their arguments."""
-    return dict(_find(API_MODULE, label))
+    return dict(_find_processes(API_MODULE, label))
 
 
-def _find(module: str, label: str) -> Iterator[tuple[int, str]]:
+def _find_processes(module: str, label: str) -> Iterator[tuple[int, str]]:
     """Yield the id and the last argument of each process that runs a module for a swarm."""
-    for pid, argv in _command_lines():
+    for pid, argv in _list_command_lines():
         if module in argv[:-2] and argv[-1] == label:
             yield pid, argv[-2]
 
 
-def _command_lines() -> Iterator[tuple[int, list[str]]]:
+def _list_command_lines() -> Iterator[tuple[int, list[str]]]:
     """Yield this user's processes with their command lines."""
     proc = Path("/proc")
     if (proc / "self" / "cmdline").exists():

@@ -5,9 +5,9 @@ their times (this machine's CLOCK_MONOTONIC). The observed time, `now`, is at le
 machine's clock, because entries arrive late. An entry that arrives even later is placed where it
 arrives. The other methods act at once and return; their consequences appear in the trace.
 
-Invariant: if something can't be observed any more, `run` raises `Unobserved`.
+Invariant: if something can't be observed any more, `run` raises `ObservationLostError`.
 
-Not here: simswarm's nodes (`world.py`), timelines and verdicts (`runner/`).
+simswarm's nodes are managed in `world.py`. Timelines and verdicts are implemented in `runner/`.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from statistics import median, median_low
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.extras import needed_by
-from simswarm.live.hosts.links import measured_pairs
-from simswarm.live.supervisor.following import STALL, Unobserved
-from simswarm.live.supervisor.listens import EarlyListens
-from simswarm.live.supervisor.notes import RepeatedNotes
+from simswarm.live.hosts.links import list_latency_probe_pairs
+from simswarm.live.supervisor.following import STALL, ObservationLostError
+from simswarm.live.supervisor.listens import ListenRecordBuffer
+from simswarm.live.supervisor.notes import DeduplicatedWarnings
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
@@ -32,8 +32,7 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
-from simswarm.worlds.live.guest.lan import ROUND_TRIPS
-from simswarm.worlds.live.guest.orders import (
+from simswarm.worlds.live.guest.commands import (
     ExitContainer,
     Exited,
     MakeUnhealthy,
@@ -41,9 +40,10 @@ from simswarm.worlds.live.guest.orders import (
     PowerOff,
     SyncDisk,
 )
+from simswarm.worlds.live.guest.lan import ROUND_TRIPS
 from simswarm.worlds.live.interrupts import deferred_interrupts
-from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
-from simswarm.worlds.live.watch import RaftSeen
+from simswarm.worlds.live.traces import Applied, Entry, Observed, RaftActivityEntry
+from simswarm.worlds.live.watch import RaftActivity
 from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
@@ -61,20 +61,20 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
-"""Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
+"""The minimum delay of trace processing behind real time, so nodes can write their records."""
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
 
 
-class _Boot(NamedTuple):
+class _PendingNodeBoot(NamedTuple):
     began: Instant
     due: Instant
-    """The observed time before which the node shouldn't be up."""
+    """The earliest time at which the node should finish booting."""
 
 
 class RealTimeWorld(BaseWorld[AnyMachine]):
-    """The time, the trace and the hosts of one live swarm. A subclass has its nodes."""
+    """Base class with the clock, trace and hosts of a live swarm; subclasses manage the nodes."""
 
     def __init__(self, state: StateFolder) -> None:
         """Connect to a swarm.
@@ -86,7 +86,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.record = state.load()
         state.refuse_special_files()
         self.fleet: Fleet | None = None
-        """The hosts; None if the nodes are processes of this machine."""
+        """The hosts; return None if the nodes are processes of this machine."""
         self.task_images: TaskImages | None = None
         if self.record.hosts is not None:
             with needed_by("simswarm live"):
@@ -104,52 +104,52 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
         self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
         """Called with a manager's name and the changes and index of an entry that it applied."""
-        self.on_raft: Callable[[str, RaftSeen], None] = lambda *seen: None
-        """Called with a manager's name and an activity of its Raft."""
+        self.on_raft: Callable[[str, RaftActivity], None] = lambda *seen: None
+        """Called with a manager's name and each Raft event that it reports."""
         self.on_host_fault: Callable[[Instant, str], None] = lambda at, text: None
         """Called with the time and description of each fault that this machine has caused."""
         self.last_host_fault = ""
         """The last fault that this machine has caused."""
-        self.host_faults = RepeatedNotes()
+        self.host_faults = DeduplicatedWarnings()
         """All faults that this machine has caused since the swarm was up."""
         self.images = Images()
         """The images as the scenario describes them."""
         self.registry = Registry(self.images)
-        """Only tells the behaviour of images: nothing is pulled or pushed in a live run."""
+        """Used only to look up image behavior; a live run never pulls or pushes."""
         self.resources = contextlib.ExitStack()
-        """Closed with this world."""
+        """Resources that are released when this world is closed."""
         self._without_power: set[str] = set()
-        """The nodes whose containers have ended with them, as far as the trace has come."""
-        self.own_boot_time = None if self.fleet is None else 0
+        """The nodes that are powered off, and whose containers have therefore stopped."""
+        self.expected_boot_duration = None if self.fleet is None else 0
         self._engine_start: Duration = 0
         """The time that the first start of the hosts' engines took; 0 if it isn't known."""
         self._own_boot_times: list[Duration] = []
-        self._boots: dict[str, _Boot] = {}
+        self._boots: dict[str, _PendingNodeBoot] = {}
         """The hosts that were off, and whose nodes are starting."""
         self._stopping: set[str] = set()
         self._keeps_writes: dict[str, str] = {}
-        """By host: the reason why its disk can't lose unsynced writes, or an empty text."""
+        """The reason why each host's disk can't lose unsynced writes; empty if it can."""
         self.fault_warnings: dict[str, None] = {}
         """The faults that were weaker than the scenario asked for."""
-        self._early_listens = EarlyListens()
+        self._early_listens = ListenRecordBuffer()
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
-        self._loop.set_exception_handler(self._on_bug)
+        self._loop.set_exception_handler(self._on_event_loop_exception)
         self._failure: BaseException | None = None
 
-    def _collect(self, now: Instant, due: float) -> Instant:
-        """Add what the nodes have observed, and return the time up to which that is complete.
+    def _collect_trace_entries(self, now: Instant, due: float) -> Instant:
+        """Collect the nodes' new trace entries, and return the time up to which they are complete.
 
-        Nothing is scheduled before `due`.
+        `due` is the time of the next scheduled callback.
         """
         raise NotImplementedError
 
     def _on_exited(self, name: str, exit: Exited) -> None:
-        """Handle a program of a host that has ended by itself."""
+        """Handle the exit of a host's node process or dockerd that the supervisor didn't kill."""
         raise NotImplementedError
 
     def missing(self) -> list[str]:
-        """Return the nodes that should run but don't."""
+        """Return the nodes that are unexpectedly down."""
         raise NotImplementedError
 
     def start_engines(self) -> str:
@@ -158,18 +158,20 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         Raises:
             Unavailable: an engine doesn't start.
         """
-        assert self.fleet is not None, "only hosts have engines"
+        assert self.fleet is not None, (
+            "starting engines requires nodes that run in Docker containers"
+        )
         began = time.monotonic_ns()
-        self._save(engine_version=self.fleet.start_engines())
-        self.own_boot_time = self._engine_start = time.monotonic_ns() - began
+        self._update_swarm_record(engine_version=self.fleet.start_engines())
+        self.expected_boot_duration = self._engine_start = time.monotonic_ns() - began
         return self.record.engine_version
 
-    def _save(self, **changes: Any) -> None:
+    def _update_swarm_record(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
         self.state.save(self.record)
 
     def supervise(self, timeout: float = 0.0) -> None:
-        """Take the swarm's lock until `close`: only its holder starts and ends nodes.
+        """Acquire the swarm's lock, which is required to start and stop nodes; `close` releases it.
 
         Raises:
             FailedPrecondition: another supervisor still holds it after `timeout` seconds.
@@ -179,7 +181,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     # ── power ────────────────────────────────────────────────────────────────────────────────
 
     def begin_boot(self, name: str, at_least: Duration) -> None:
-        self._boots[name] = _Boot(time.monotonic_ns(), self.now + at_least)
+        self._boots[name] = _PendingNodeBoot(time.monotonic_ns(), self.now + at_least)
 
     def is_booting(self, name: str) -> bool:
         return name in self._boots
@@ -188,16 +190,16 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         return name in self._stopping
 
     def _on_ready(self, name: str) -> Instant:
-        """Note that a booting host could run its node now; return the time at which it should."""
+        """Record that a booting host is ready, and return the time at which to start its node."""
         boot = self._boots[name]
-        if not self._own_boot_times and self.own_boot_time:
-            self._own_boot_times.append(self.own_boot_time)
+        if not self._own_boot_times and self.expected_boot_duration:
+            self._own_boot_times.append(self.expected_boot_duration)
         self._own_boot_times.append(time.monotonic_ns() - boot.began)
-        self.own_boot_time = median_low(self._own_boot_times)
+        self.expected_boot_duration = median_low(self._own_boot_times)
         return max(self.now, boot.due)
 
     def _record_start(self, name: str, at: Instant | None = None) -> None:
-        """Record that a node's process is started or, after a boot, that the node is up."""
+        """Record the start of a node's process, or the completion of the node's boot."""
         self._boots.pop(name, None)
         number = self.host(name).boot_number
         kind = "process.restart" if number > 1 else "process.boot"
@@ -207,7 +209,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def _record_crash(
         self, name: str, lose: str, *, reason: str = "", containers: str = "die"
     ) -> None:
-        """Record the end of a node. One that was still booting has been down all the time."""
+        """Record a node's crash, unless it was still booting and so was never up."""
         self._stopping.discard(name)
         if self._boots.pop(name, None) is not None and lose == "unsynced":
             return
@@ -219,29 +221,29 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             self.fault_warnings[f"{text} ({why})"] = None
 
     def power_off(self, name: str) -> None:
-        """Switch off a host whose node is down: it doesn't even refuse connections any more."""
-        assert self.fleet is not None, "only hosts have power"
+        """Power off the host of a node that is down, so that it drops packets silently."""
+        assert self.fleet is not None, "powering off requires nodes that run in Docker containers"
         self.fleet.tell(name, PowerOff("nothing", is_silent=True))
 
     def is_registered(self, name: str) -> bool:
-        """Return True: as for an operator, only the managers' list of nodes tells."""
+        """Report every node as registered; only the managers' node list has the real status."""
         return True
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Let a task's container exit. Only a stand-in can have another code than 137."""
-        self._tell_host(node, ExitContainer(task, code))
+        """Make a task's container exit; real images support only exit code 137, stubs any code."""
+        self._send_container_fault(node, ExitContainer(task, code))
         return True
 
     def make_unhealthy(self, node: str, task: str) -> None:
-        """Let a task's stand-in fail all further health checks."""
-        self._tell_host(node, MakeUnhealthy(task))
+        """Make a task's stub container fail all further health checks."""
+        self._send_container_fault(node, MakeUnhealthy(task))
 
-    def _tell_host(self, node: str, order: ExitContainer | MakeUnhealthy) -> None:
+    def _send_container_fault(self, node: str, command: ExitContainer | MakeUnhealthy) -> None:
         if self.fleet is None:
-            raise Unsupported("containers in memory take no orders")
-        self.fleet.tell(node, order)
+            raise Unsupported("in-memory containers (--engine none) don't support container faults")
+        self.fleet.tell(node, command)
 
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour for the containers that are created or started later."""
@@ -250,12 +252,12 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             self.task_images.follow(self.images)
 
     @property
-    def stand_ins(self) -> list[str]:
-        """The images that the stand-in replaces."""
-        return [] if self.task_images is None else self.task_images.stand_ins
+    def stub_images(self) -> list[str]:
+        """The images that the stub replaces."""
+        return [] if self.task_images is None else self.task_images.stub_images
 
     def use_profile(self, profile: Profile) -> None:
-        """Measure the hosts' LAN and sync their disks; then act the network of a profile.
+        """Emulate a network profile, after measuring the hosts' LAN and syncing their disks.
 
         Raises:
             Unavailable: a host fails to do so.
@@ -266,26 +268,28 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         synced = {name: host.ask(SyncDisk(), str) for name, host in fleet.hosts.items()}
         self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
         pings = {
-            (one, other): fleet.hosts[one].ask(
-                MeasureRoundTrips(fleet.plan.number(other)), tuple[float, ...]
+            (source, target): fleet.hosts[source].ask(
+                MeasureRoundTrips(fleet.plan.number(target)), tuple[float, ...]
             )
-            for one, other in measured_pairs(fleet.plan)
+            for source, target in list_latency_probe_pairs(fleet.plan)
         }
-        for (one, other), ping in pings.items():
+        for (source, target), ping in pings.items():
             seconds = self._wait_for(ping)
-            fields = ("target", other), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
-            self._recorder.record(one, "live.round_trips", fields)
+            fields = ("target", target), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
+            self._recorder.record(source, "live.round_trips", fields)
             if seconds:
-                fleet.links.use_own_latency(one, other, round(median(seconds) * SECOND / 2))
+                fleet.links.set_measured_latency(
+                    source, target, round(median(seconds) * SECOND / 2)
+                )
         fleet.links.profile = profile
         self._apply_faults()
         self.run(time.monotonic_ns())
 
-    def _wait_for(self, answer: Future[T]) -> T:
-        """Let time pass until a host has answered."""
-        while not answer.done():
+    def _wait_for(self, response: Future[T]) -> T:
+        """Run the event loop until a host has responded, and return the response."""
+        while not response.done():
             self.run(time.monotonic_ns())
-        return answer.result()
+        return response.result()
 
     def _apply_faults(self) -> None:
         if self.fleet is not None:
@@ -297,72 +301,72 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         if self.fleet is not None:
             self.fleet.links.profile = perfect()
             self._apply_faults()
-        if self._faults.in_force:
+        if self._faults.has_active_faults:
             self.heal()
         for name in self.hosts:
             self.resume(name)
-        # Give the orders time to leave.
+        # Give the commands time to leave.
         with deferred_interrupts():
             self._loop.run_until_complete(asyncio.sleep(READ_PERIOD / SECOND))
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
     @property
-    def wall_origin(self) -> Instant:
+    def wall_clock_epoch(self) -> Instant:
         """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
         return time.time_ns() - (time.monotonic_ns() - self.origin)
 
     def lateness(self) -> Duration:
-        """Return how far the observed time is behind the machine's."""
+        """Return the lag of the observed time behind the machine's clock."""
         return max(0, time.monotonic_ns() - self.now)
 
     @property
-    def has_origin(self) -> bool:
-        """True once t = 0 is set."""
+    def has_time_origin(self) -> bool:
+        """True if the start of the scenario's timeline (t = 0) has been set."""
         return self._recorder.origin is not None
 
     def mark_origin(self) -> None:
-        """Set the current observed time as t = 0, because the swarm is up."""
+        """Start the scenario's timeline: define the current observed time as t = 0."""
         super().mark_origin()
         if not self.record.origin:
-            self._save(origin=self.now)
+            self._update_swarm_record(origin=self.now)
 
-    def use_origin(self) -> None:
-        """Use the time when the swarm was first up as t = 0, for an observer."""
+    def restore_time_origin(self) -> None:
+        """Set t = 0 to the saved time at which the swarm first became ready."""
         self._recorder.origin = self.record.origin or self.now
 
     def observe(self, node: str, kind: str, **fields: Field) -> None:
-        """Add a record of what happens now, with the machine's time, to the trace."""
-        # A command has ended when its answer came, and the observed time may be seconds behind.
+        """Add a trace record, timestamped with the machine's current time."""
+        # A command has ended when its response came, and the observed time may be seconds behind.
         at = self.now if kind == "call" else time.monotonic_ns()
         self.add_entry(node, Observed(at, kind, tuple(fields.items())))
 
-    def early_records(self, kind: str) -> list[TraceRecord]:
-        """Return the records of a kind that observers will get only once t = 0 is marked."""
-        return self._recorder.buffered(kind)
+    def get_buffered_records(self, kind: str) -> list[TraceRecord]:
+        """Return the trace records of the given kind that are buffered until t = 0 is set."""
+        return self._recorder.get_buffered_records(kind)
 
     def add_step(self, node: str, step: object) -> None:
-        """Do nothing: a live run has no digest."""
+        """Ignore a node's step, because live runs don't compute an execution digest."""
 
     def add_entry(self, node: str, entry: Entry) -> None:
-        """Handle an entry of a node's trace at its time."""
-        self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
+        """Schedule a node's trace entry to be processed at its timestamp."""
+        self.env.call_at(max(entry.at, self.now), self._dispatch_trace_entry, (node, entry))
 
-    def _take(self, delivery: tuple[str, Entry]) -> None:
+    def _dispatch_trace_entry(self, delivery: tuple[str, Entry]) -> None:
         node, entry = delivery
         match entry:
             case Applied(index=index, changes=changes):
                 self.on_applied(node, changes, index)
-            case Seen(seen=seen):
+            case RaftActivityEntry(seen=seen):
                 self.on_raft(node, seen)
             case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
                 pass  # It happened between the record of the crash and the crash itself.
             case Observed():
-                for one in self._early_listens.in_order(entry):
-                    self._recorder.record(node, one.kind, one.fields)
+                for observed in self._early_listens.reorder_entry(entry):
+                    self._recorder.record(node, observed.kind, observed.fields)
 
-    def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
-        """Pass on the result of another thread, at the observed time at which it ended."""
+    def add_result_callback(self, work: Future[T], on_result: Callable[[T], object]) -> None:
+        """Call `on_result` with a future's result, at the observed time at which it completed."""
 
         def deliver(done: Future[T]) -> None:
             try:
@@ -380,51 +384,53 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         work.add_done_callback(hand_over)
 
     def run(self, until: Instant) -> None:
-        """Let time pass until the observed time is `until`."""
+        """Run the event loop until the traces have been processed up to time `until`."""
         with deferred_interrupts() as interrupts:
-            self._loop.run_until_complete(self._until(until, interrupts))
+            self._loop.run_until_complete(self._run_until(until, interrupts))
 
-    async def _until(self, until: Instant, interrupts: list[int]) -> None:
+    async def _run_until(self, until: Instant, interrupts: list[int]) -> None:
         while self.env.now < until and not interrupts:
             try:
-                self._turn(until)
+                self._run_due_callbacks(until)
             except OSError as error:
-                raise Unobserved(f"simswarm itself failed: {describe_os_error(error)}") from error
+                raise ObservationLostError(
+                    f"simswarm itself failed: {describe_os_error(error)}"
+                ) from error
             if self._failure is not None:
                 raise self._failure
             await asyncio.sleep(TURN_SECONDS)
 
-    def _turn(self, until: Instant) -> None:
-        """Run everything that is due before the time for which all traces are complete."""
+    def _run_due_callbacks(self, until: Instant) -> None:
+        """Run the callbacks scheduled up to the time at which all node traces are complete."""
         now = time.monotonic_ns()
         if 0 < self._last_turn < now - STALL and any(host.up for host in self.hosts.values()):
             lasted = (now - self._last_turn) / SECOND
             self._record_host_fault(f"simswarm itself was stalled for {lasted:.1f} s")
         self._last_turn = now
-        self._read_hosts(now)
+        self._check_host_connections(now)
         due = min(self.env.next_due(), until)
-        horizon = min(self._collect(now, due), now - LAG, until)
+        horizon = min(self._collect_trace_entries(now, due), now - LAG, until)
         if horizon > self.now:
             self.env.run(until=horizon)
 
-    def _read_hosts(self, now: Instant) -> None:
+    def _check_host_connections(self, now: Instant) -> None:
         if self.fleet is None:
             return
         try:
             self.fleet.check(now)
         except Unavailable as error:
-            raise Unobserved(error.message) from None
+            raise ObservationLostError(error.message) from None
         for name, host in self.fleet.hosts.items():
             while host.news:
                 news = host.news.popleft()
                 if isinstance(news, Exited):
                     self._on_exited(name, news)
                 else:
-                    at = host.machine.clock.from_monotonic(news.at)
+                    at = host.machine.clock.convert_monotonic_time(news.at)
                     self.add_entry(name, Observed(at, news.kind, news.fields))
 
     def _record_host_fault(self, text: str) -> None:
-        """Record a fault that this machine has caused."""
+        """Record an unplanned fault of the local machine, such as a stall."""
         self.last_host_fault = text
         if self._recorder.origin is not None:
             at = time.monotonic_ns() - self.origin
@@ -432,7 +438,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.observe("", "live.host_fault", text=text)
             self.on_host_fault(at, text)
 
-    def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def _on_event_loop_exception(
+        self, _: asyncio.AbstractEventLoop, context: dict[str, Any]
+    ) -> None:
         error = context.get("exception")
         failure = error or SimswarmError(str(context.get("message")))
         self._failure = self._failure or failure
@@ -441,14 +449,14 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Disconnect from the swarm, which keeps running."""
         with deferred_interrupts():
             self.resources.close()
-            self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))
+            self._loop.run_until_complete(_cancel_and_wait(asyncio.all_tasks(self._loop)))
             self._loop.run_until_complete(self._loop.shutdown_default_executor())
             self._loop.close()
             if self.fleet is not None:
                 self.fleet.close()
 
 
-async def _cancelled(tasks: Iterable[asyncio.Task[Any]]) -> None:
+async def _cancel_and_wait(tasks: Iterable[asyncio.Task[Any]]) -> None:
     """Cancel tasks and wait for their end."""
     waiting = [task for task in tasks if task is not asyncio.current_task()]
     for task in waiting:

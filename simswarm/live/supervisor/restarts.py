@@ -1,4 +1,4 @@
-"""Schedule restarts of nodes that have died: soon at first, then with growing delays."""
+"""Schedule restarts of dead nodes with exponential backoff."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Inst
 FIRST_DELAY: Duration = 500 * MILLISECOND
 LONGEST_DELAY: Duration = 30 * SECOND
 RESET_AFTER: Duration = MINUTE
-"""After this time without a crash, a node starts again with the first delay."""
+"""The time without a crash after which the backoff is reset to `FIRST_DELAY`."""
 
 
 class Restarts:
-    """The nodes that wait for their restart."""
+    """The pending restarts of nodes, with each node's backoff delay."""
 
     def __init__(self) -> None:
         self._due: dict[str, Instant] = {}
@@ -19,7 +19,7 @@ class Restarts:
         """By node: the time of its last planned restart, and the delay before it."""
 
     def plan(self, name: str, now: Instant) -> Duration:
-        """Schedule the restart of a node that has died or failed to start; returns the delay."""
+        """Schedule the restart of a node that has died or failed to start; return the delay."""
         last, delay = self._delays.get(name, (0, 0))
         starts_over = not delay or now - last >= RESET_AFTER
         delay = FIRST_DELAY if starts_over else min(2 * delay, LONGEST_DELAY)
@@ -31,8 +31,8 @@ class Restarts:
         """Cancel a restart, because the node was started or stopped by a user."""
         self._due.pop(name, None)
 
-    def waits(self, name: str) -> bool:
-        """True if a restart of this node is scheduled."""
+    def is_scheduled(self, name: str) -> bool:
+        """Return True if a restart of this node is scheduled."""
         return name in self._due
 
     def take_due(self, now: Instant) -> list[str]:

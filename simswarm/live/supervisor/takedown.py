@@ -1,13 +1,13 @@
 """Take a live swarm down: end its processes, remove its hosts and files.
 
-It needs only the swarm's folder and labels. So it works without the supervisor that started the
+It needs only the swarm's directory and labels. So it works without the supervisor that started the
 swarm, after Ctrl-C, a crash or a reboot, and can be repeated.
 
 Invariants:
     I1. Only processes and containers with this swarm's label are touched, and only files in its
-        folder. `StateFolder.load` makes sure that the label is the folder's own.
-    I2. Processes are ended first, so that the keeper starts nothing while hosts are removed.
-    I3. The folder is deleted only when no process and no container is left.
+        directory. `StateFolder.load` makes sure that the label is the directory's own.
+    I2. Processes are ended first, so that the watchdog starts nothing while hosts are removed.
+    I3. The directory is deleted only when no process and no container is left.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from pathlib import Path
 from simswarm.extras import MissingExtra, needed_by
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.live.supervisor.processes import (
-    api_processes,
-    keeper_processes,
-    node_processes,
+    find_api_processes,
+    find_node_processes,
+    find_watchdog_processes,
 )
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import Value
 
 STOP_SECONDS = 5.0
-"""Time that processes have to end by themselves."""
+"""The grace period between SIGTERM and SIGKILL."""
 KILL_SECONDS = 30.0
-"""Time that processes have to end after SIGKILL; one that waits for a disk may never do so."""
+"""The timeout for processes to exit after SIGKILL; one blocked on disk I/O may never exit."""
 
 
 left_running: list[subprocess.Popen[bytes]] = []
@@ -42,45 +42,47 @@ Python warns when a running child is garbage-collected.
 """
 
 
-class TakenDown(Value, frozen=True):
-    """The numbers of ended processes and removed containers. `warning`: what is left, and why."""
+class TakedownResult(Value, frozen=True):
+    """The result of a takedown: counts of processes and containers, and any leftovers."""
 
     processes: int
     containers: int
     warning: str = ""
 
 
-def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) -> TakenDown:
-    """Stop everything that belongs to a swarm, and delete its files unless `keep`.
+def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) -> TakedownResult:
+    """Stop a swarm's processes and containers, and delete its files unless `keep` is true.
 
     Raises:
         NotFound: no such swarm.
-        FailedPrecondition: the folder can't be trusted (`StateFolder.load`).
+        FailedPrecondition: the directory can't be trusted (`StateFolder.load`).
     """
     if state.known is None and state.delete_unfinished():
-        return TakenDown(0, 0)
+        return TakedownResult(0, 0)
     record = state.known or state.load()
-    ended = end_swarm(record.label, record.hosts, gently=gently)
+    ended = terminate_swarm(record.label, record.hosts, gently=gently)
     if not ended.warning and not keep:
         state.delete()
-        if node_processes(record.label):  # A run that is under way has just started one.
-            return end_swarm(record.label, record.hosts, gently=False)
+        if find_node_processes(record.label):  # A run that is in progress has just started one.
+            return terminate_swarm(record.label, record.hosts, gently=False)
     return ended
 
 
-def end_swarm(label: str, hosts: HostPlan | None, *, gently: bool = True) -> TakenDown:
+def terminate_swarm(label: str, hosts: HostPlan | None, *, gently: bool = True) -> TakedownResult:
     """End a swarm's processes and remove its hosts."""
-    processes = len(node_processes(label))
-    if left := _end_processes(label, gently=gently):
+    processes = len(find_node_processes(label))
+    if left := _terminate_swarm_processes(label, gently=gently):
         pids = ", ".join(map(str, left))
-        return TakenDown(max(0, processes - len(left)), 0, f"these processes don't end: {pids}")
+        return TakedownResult(
+            max(0, processes - len(left)), 0, f"these processes didn't exit: {pids}"
+        )
     removed, warnings = 0, []
     for machine in () if hosts is None else hosts.machines:
         try:
             removed += _remove_hosts(label, machine)
         except (Unavailable, MissingExtra) as error:
             warnings.append(f"containers labelled simswarm.swarm={label} may be left: {error}")
-    return TakenDown(processes, removed, "; ".join(warnings))
+    return TakedownResult(processes, removed, "; ".join(warnings))
 
 
 def _remove_hosts(label: str, record: MachineRecord) -> int:
@@ -91,30 +93,34 @@ def _remove_hosts(label: str, record: MachineRecord) -> int:
         return machine.remove_hosts(label)
 
 
-def _end_processes(label: str, *, gently: bool) -> list[int]:
-    """End a swarm's processes; return those that are left."""
-    # Keepers before nodes, because they restart nodes.
-    for pid in (*keeper_processes(label), *api_processes(label)):
+def _terminate_swarm_processes(label: str, *, gently: bool) -> list[int]:
+    """Terminate a swarm's processes, and return those that are still running."""
+    # Kill the watchdog first, or it would restart the nodes.
+    for pid in (*find_watchdog_processes(label), *find_api_processes(label)):
         send_signal(pid, signal.SIGKILL)
     kill_at = time.monotonic()
     if gently:
         kill_at += STOP_SECONDS
-        for pid in node_processes(label):
+        for pid in find_node_processes(label):
             send_signal(pid, signal.SIGCONT)
             send_signal(pid, signal.SIGTERM)
-    while left := [*keeper_processes(label), *api_processes(label), *node_processes(label)]:
+    while left := [
+        *find_watchdog_processes(label),
+        *find_api_processes(label),
+        *find_node_processes(label),
+    ]:
         if time.monotonic() > kill_at + KILL_SECONDS:
             break
         if time.monotonic() >= kill_at:
             for pid in left:
                 send_signal(pid, signal.SIGKILL)
         time.sleep(0.02)
-    collect_children()
+    reap_children()
     return left
 
 
-def collect_children() -> None:
-    """Forget the child processes that have ended."""
+def reap_children() -> None:
+    """Reap the child processes that have exited."""
     left_running[:] = [child for child in left_running if child.poll() is None]
 
 
@@ -125,7 +131,7 @@ def send_signal(pid: int, number: signal.Signals) -> None:
 
 
 def is_running(pid: int) -> bool:
-    """True if a process runs; False for a zombie."""
+    """Return True if a process runs; False for a zombie."""
     try:
         os.kill(pid, 0)
         status = Path(f"/proc/{pid}/stat").read_bytes()

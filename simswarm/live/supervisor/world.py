@@ -1,17 +1,17 @@
 """A live swarm of simswarm's nodes: add, boot and crash them, and follow their traces.
 
     LiveWorld ──starts, kills──> node processes ──traces──> records, callbacks in `env`
-      └── orders: addresses, clients' calls ──> control sockets
+      └── commands: addresses, clients' calls ──> control sockets
 
 Invariants:
-    I1. The state folder names everything before it is started; `take_down` needs nothing else.
+    I1. The state directory names everything before it is started; `take_down` needs nothing else.
     I2. A process that ends by itself is recorded as a crash with the reason it gave, and restarted
-        unless somebody has stopped it.
+        unless it was stopped deliberately.
     I3. The observed time never passes a time for which a running node's trace may be incomplete
-        (`following.py`); if it can't be completed, the run ends with `Unobserved`.
+        (`following.py`); if it can't be completed, the run ends with `ObservationLostError`.
 
-Not here: the passing of time (`real_time.py`), the start of a swarm, timelines and verdicts
-(`runner/`), stopping everything (`takedown.py`).
+Time is advanced by `real_time.py`. Swarm formation, timelines and verdicts are implemented in
+`runner/`, and `takedown.py` stops the swarm.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ import time
 from collections.abc import Collection
 
 from simswarm.files.userfiles import make_subfolder, write_file
-from simswarm.live.supervisor.following import TraceFollower, Unobserved
+from simswarm.live.supervisor.following import ObservationLostError, TraceFollower
 from simswarm.live.supervisor.hosted_node import HostedNode
 from simswarm.live.supervisor.local_node import LocalNode
 from simswarm.live.supervisor.node import Ending, LiveNode
@@ -36,7 +36,7 @@ from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.worlds.live.control import (
     AllowPrivileges,
-    Answer,
+    CallResponse,
     Links,
     Listening,
     Moved,
@@ -46,7 +46,7 @@ from simswarm.worlds.live.control import (
     Stop,
 )
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
-from simswarm.worlds.live.guest.orders import Exited, ListPrograms, Program, ReadLog
+from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program, ReadLog
 from simswarm.worlds.live.node_process import DISK_FOLDER
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
@@ -60,17 +60,17 @@ class LiveWorld(RealTimeWorld[LiveNode]):
     def __init__(self, state: StateFolder, *, level: str = "normal") -> None:
         """Connect to a swarm; `level` is the trace level of nodes that are added."""
         record = state.load()
-        configs = [state.process_config(record, node) for node in record.nodes]
+        configs = [state.build_process_config(record, node) for node in record.nodes]
         super().__init__(state)
-        self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
+        self._follower = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
         self._restarts = Restarts()
-        self._container_orders: tuple[AllowPrivileges, ...] = ()
+        self._container_commands: tuple[AllowPrivileges, ...] = ()
         """Sent to every process that this supervisor starts or takes over."""
         self._level = level
         self._starting: dict[str, None] = {}
         self._next_check: Instant = 0
         for config in configs:
-            self._adopt(config)
+            self._register_node(config)
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
@@ -80,26 +80,28 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         `identity` is the record of the identity file, for a node that has its certificates already
         (`node/credentials.py`).
         """
-        node = NodeRecord(self._with_gossip(config), self._level)
-        process = self.state.process_config(self.record, node)
+        node = NodeRecord(self._enable_gossip_if_needed(config), self._level)
+        process = self.state.build_process_config(self.record, node)
         self.state.node(config.name)
         if identity:
             folder = make_subfolder(self.state.node(config.name), DISK_FOLDER, private=True)
             write_file(folder / IDENTITY_FILE, frame_file((identity,)))
-        self._save(nodes=(*self.record.nodes, node))
-        return self._adopt(process)
+        self._update_swarm_record(nodes=(*self.record.nodes, node))
+        return self._register_node(process)
 
-    def _use(self, config: NodeConfig) -> None:
+    def _set_config(self, config: NodeConfig) -> None:
         host = self.host(config.name)
-        host.use(replace(host.process_config, node=self._with_gossip(config)))
+        host.use(replace(host.process_config, node=self._enable_gossip_if_needed(config)))
         configs = [host.process_config for host in self.hosts.values()]
-        self._save(nodes=tuple(NodeRecord(config.node, config.level) for config in configs))
+        self._update_swarm_record(
+            nodes=tuple(NodeRecord(config.node, config.level) for config in configs)
+        )
 
-    def _with_gossip(self, config: NodeConfig) -> NodeConfig:
+    def _enable_gossip_if_needed(self, config: NodeConfig) -> NodeConfig:
         """Turn gossip on if containers are real, because published ports need it."""
         return replace(config, gossip=config.gossip or self.record.engine == "docker")
 
-    def _adopt(self, config: ProcessConfig) -> LiveNode:
+    def _register_node(self, config: ProcessConfig) -> LiveNode:
         node: LiveNode
         if self.fleet is None:
             node = LocalNode(config, self.state, self._on_report)
@@ -110,29 +112,29 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         return node
 
     def attach(self, *, skip: bool = False) -> list[str]:
-        """Take over the running processes; returns the nodes that are down.
+        """Take over the running processes; return the nodes that are down.
 
         Reads their traces from the beginning, unless `skip`.
         """
-        running = self._running_nodes()
+        running = self._find_running_nodes()
         for name, host in self.hosts.items():
             host.boot_number = max(host.boot_number, 1)
             if skip:
                 host.skip_trace()
             if name in running:
                 host.attach(self._loop, running[name])
-                self._send_container_orders(host)
+                self._send_container_commands(host)
         return [name for name in self.hosts if name not in running]
 
-    def _running_nodes(self) -> dict[str, int]:
-        """Return the nodes that have a process, with its id if it is one of this machine."""
+    def _find_running_nodes(self) -> dict[str, int]:
+        """Return the nodes whose process is running, with the PID if the process is local."""
         if self.fleet is None:
             return {name: pid for pid, name in self.state.processes().items()}
-        programs = self.fleet.ask_all(lambda host: ListPrograms(), list[Program])
+        programs = self.fleet.ask_all_hosts(lambda host: ListPrograms(), list[Program])
         return {name: 0 for name, running in programs.items() if "node" in running}
 
     def boot(self, name: str) -> bool:
-        """Start a node's process; False if it is up already.
+        """Start a node's process; return False if it is up already.
 
         Nodes whose processes are started together also boot together.
         """
@@ -148,7 +150,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
                 raise
             self._schedule_restart(host, f"could not be started: {describe_os_error(error)}")
             return True
-        self._send_container_orders(host)
+        self._send_container_commands(host)
         if not self.is_booting(name):
             self._record_start(name)
             self._starting[name] = None
@@ -162,7 +164,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         silent: bool | None = None,
         containers: str = "die",
     ) -> bool:
-        """End a node at once. False: it is down already.
+        """Kill a node immediately; return False if it is already down.
 
         Args:
             name: The node.
@@ -178,19 +180,19 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             return False
         self._record_crash(name, lose, containers=containers)
         host.kill(lose, containers)
-        self._ended(host, containers=containers)
+        self._fail_open_calls(host, containers=containers)
         return True
 
-    def _ended(self, host: LiveNode, containers: str = "die") -> None:
+    def _fail_open_calls(self, host: LiveNode, containers: str = "die") -> None:
         """Fail the open calls to a process that has ended."""
         self._starting.pop(host.name, None)
         self._start_listening_nodes()
-        self._calls.node_lost(host.name, time.monotonic_ns() - self.now)
+        self._calls.on_node_lost(host.name, time.monotonic_ns() - self.now)
         if containers == "die":
             self._without_power.add(host.name)
 
     def shut_down(self, name: str) -> bool:
-        """Ask a node to stop gracefully. False: it is down."""
+        """Ask a node to stop gracefully; return False if it is already down."""
         host = self.host(name)
         host.should_run = False
         if host.up:
@@ -200,26 +202,26 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         return host.up
 
     def configure_containers(self, *, allow_privileges: bool) -> None:
-        """Tell all nodes whether containers may have power over the host."""
-        self._container_orders = (AllowPrivileges(allow_privileges),)
+        """Set whether containers may have privileged access to their host, on all nodes."""
+        self._container_commands = (AllowPrivileges(allow_privileges),)
         for host in self.hosts.values():
-            self._send_container_orders(host)
+            self._send_container_commands(host)
 
-    def _send_container_orders(self, host: LiveNode) -> None:
-        for order in self._container_orders:
-            host.send(order)
+    def _send_container_commands(self, host: LiveNode) -> None:
+        for command in self._container_commands:
+            host.send(command)
 
     def _apply_faults(self) -> None:
         super()._apply_faults()
         for host in self.hosts.values():
-            self._send_links(host)
+            self._send_link_faults(host)
 
-    def _send_links(self, host: LiveNode) -> None:
-        """Without hosts, whose kernels would do it, let a node's transport apply the faults."""
+    def _send_link_faults(self, host: LiveNode) -> None:
+        """Send a node the link faults to inject in its transport (only with `--engine none`)."""
         if self.fleet is None:
-            host.send(Links(self._table(host.name)))
+            host.send(Links(self._build_link_table(host.name)))
 
-    def _table(self, source: str) -> LinkTable:
+    def _build_link_table(self, source: str) -> LinkTable:
         table = []
         for target in sorted(self.hosts):
             condition = self._faults.condition(source, target)
@@ -234,36 +236,38 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         match report:
             case Listening() if self.is_booting(host.name):
                 self.env.call_at(
-                    self._on_ready(host.name), self._end_boot, (host, host.boot_number)
+                    self._on_ready(host.name), self._complete_node_boot, (host, host.boot_number)
                 )
             case Listening():
                 if self._engine_start and self._recorder.origin is None:
-                    self.own_boot_time = self._engine_start + time.monotonic_ns() - host.started_at
+                    self.expected_boot_duration = (
+                        self._engine_start + time.monotonic_ns() - host.started_at
+                    )
                 self._start_listening_nodes()
-            case Answer(id, frame, last):
+            case CallResponse(id, frame, last):
                 # After the observations that led to it.
                 self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
 
     def _start_listening_nodes(self) -> None:
-        """Boot nodes that were started together once all of them listen; tell the others."""
+        """Boot the pending nodes once all are listening, and broadcast the new endpoints."""
         if not self._starting or not all(self.hosts[name].listening for name in self._starting):
             return
         started, self._starting = self._starting, {}
         self._start_nodes(started)
 
-    def _end_boot(self, boot: tuple[LiveNode, int]) -> None:
+    def _complete_node_boot(self, boot: tuple[LiveNode, int]) -> None:
         host, number = boot
         if host.up and host.boot_number == number:
             self._record_start(host.name)
             self._start_nodes((host.name,))
 
     def _start_nodes(self, started: Collection[str]) -> None:
-        endpoints = self._endpoints()
+        endpoints = self._list_endpoints()
         for node in self.hosts.values():
-            self._send_links(node)
+            self._send_link_faults(node)
             node.send(Start(endpoints) if node.name in started else Moved(endpoints))
 
-    def _endpoints(self) -> tuple[tuple[str, tuple[str, int]], ...]:
+    def _list_endpoints(self) -> tuple[tuple[str, tuple[str, int]], ...]:
         return tuple(
             (host.config.address, host.endpoint)
             for _, host in sorted(self.hosts.items())
@@ -272,17 +276,17 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
     # ── traces, and processes that end by themselves ─────────────────────────────────────────
 
-    def _collect(self, now: Instant, due: float) -> Instant:
-        self._following.read(is_urgent=self._following.observed_until(now) <= due <= now)
+    def _collect_trace_entries(self, now: Instant, due: float) -> Instant:
+        self._follower.read(is_urgent=self._follower.observed_until(now) <= due <= now)
         self._check_processes()
-        killed = (host.complete_until(now) for host in self.hosts.values())
-        return min((self._following.observed_until(now), *killed))
+        killed = (host.get_trace_complete_time(now) for host in self.hosts.values())
+        return min((self._follower.observed_until(now), *killed))
 
     def _on_exited(self, name: str, exit: Exited) -> None:
-        assert self.fleet is not None, "only hosts report this"
+        assert self.fleet is not None, "unexpected host exit report with --engine none"
         if exit.program == "engine":
             log = self.fleet.ask(name, ReadLog("engine"), str)
-            raise Unobserved(f"the Docker engine of {name} has ended:\n{log}")
+            raise ObservationLostError(f"the Docker engine of {name} has exited:\n{log}")
         node = self.hosts[name]
         assert isinstance(node, HostedNode)
         node.on_exited(exit)
@@ -295,48 +299,50 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         for host in self.hosts.values():
             ending = host.ended()
             if ending is not None:
-                self._on_ended(host, ending)
+                self._on_unexpected_process_exit(host, ending)
         for name in self._restarts.take_due(now):
             if self.state.is_stopped(name):
                 self.hosts[name].should_run = False
             else:
                 self.boot(name)
 
-    def _on_ended(self, host: LiveNode, ending: Ending) -> None:
-        """Handle the end of a process that this supervisor didn't end."""
-        while self._following.read_one(host):
+    def _on_unexpected_process_exit(self, host: LiveNode, ending: Ending) -> None:
+        """Handle a node process exit that the supervisor didn't cause."""
+        while self._follower.read_node_trace(host):
             pass
         if self._recorder.origin is None:
             raise Unavailable(f"{host.name} did not start: {ending.reason}\n{host.log_tail()}")
         self._record_crash(host.name, "nothing", reason=ending.reason)
-        self._ended(host)
+        self._fail_open_calls(host)
         if not self.state.exists:
-            raise Unobserved(f"the live swarm '{self.record.name}' was taken down or moved")
+            raise ObservationLostError(
+                f"the live swarm '{self.record.name}' was taken down or moved"
+            )
         if ending.is_trace_incomplete or host.is_trace_torn:
-            raise Unobserved(f"the trace of {host.name} ends early: {ending.reason}")
+            raise ObservationLostError(f"the trace of {host.name} ends early: {ending.reason}")
         if ending.was_stopped or self.state.is_stopped(host.name):
             host.should_run = False
         else:
             self._schedule_restart(host, f"died: {ending.reason}")
 
-    def _schedule_restart(self, host: LiveNode, why: str) -> None:
+    def _schedule_restart(self, host: LiveNode, reason: str) -> None:
         """Schedule the restart of a node that is down although the scenario didn't stop it."""
-        self._record_host_fault(f"{host.name} {why}")
+        self._record_host_fault(f"{host.name} {reason}")
         host.should_run = True
         self._restarts.plan(host.name, time.monotonic_ns())
 
     def missing(self) -> list[str]:
-        """Return the nodes that should run but don't."""
+        """Return the nodes that are unexpectedly down."""
         return [name for name, host in self.hosts.items() if host.should_run and not host.booted]
 
     def wait_booted(self) -> None:
-        """Let time pass until every started process runs its node.
+        """Wait until every started node has finished booting.
 
         Raises:
             Unavailable: a node didn't start in time.
         """
         limit = time.monotonic() + max(
-            (one.start_seconds for one in self.hosts.values()), default=0
+            (host.start_seconds for host in self.hosts.values()), default=0
         )
         while self.missing():
             self.run(time.monotonic_ns())

@@ -1,9 +1,9 @@
-"""Tells whether a scenario's simulation predicts its real runs, and measures times for it.
+"""Check whether a scenario's simulation predicts its real runs, and calibrate its timing.
 
     bundles of real runs ──┐           ┌──> prediction    each expectation: predicted or not
                            ├──> runs ──┼──> differences   the facts of `compare` that differ
     seeds of the scenario ─┘           └──> spans ──> reasons, score
 
-`validation` puts these together, and `showing` formats them. `calibration` turns spans into
-settings of a scenario. Not here: playing the real runs (`live/`, `cli/validate.py`).
+`validation` combines these results, and `formatting` renders them as text. `calibration` converts
+spans into scenario settings. The real runs are started by `cli/validate.py`.
 """

@@ -1,14 +1,15 @@
-"""Decides for each expectation whether the simulation has predicted the real runs.
+"""Decide for each expectation whether the simulation predicted the real runs.
 
-A real run is predicted if seeds give its verdict, and its value lies between the lowest and the
-highest value of the seeds, plus a tolerance.
+A real run is predicted if some simulated run has the same verdict, and its value lies within the
+range of the simulated values, plus a tolerance. Otherwise it is a miss.
 
 Invariants:
     I1. An undecided outcome or a lost run is neither predicted nor missed.
-    I2. A miss is no evidence with fewer than `ENOUGH` seeds, or after a fault of the machine,
-        unless the run was faster than all seeds. If no other run is predicted, it leaves a doubt.
-    I3. One miss that is evidence makes an expectation not predicted. It is predicted only if every
-        column that ran has a predicted run.
+    I2. A miss is inconclusive with fewer than `MIN_SEEDS` seeds, or after a fault of the machine,
+        unless the run was faster than all seeds. If no other run is predicted, the result is
+        doubtful.
+    I3. One conclusive miss makes an expectation not predicted. It is predicted only if every column
+        that ran has a predicted run.
 """
 
 from __future__ import annotations
@@ -19,26 +20,26 @@ from dataclasses import dataclass
 from math import comb
 from typing import Literal, NamedTuple
 
-from simswarm.live.compare.judging import ENOUGH, as_text
+from simswarm.live.compare.evaluation import MIN_SEEDS, format_value
 from simswarm.live.compare.tolerances import (
     EXACT,
     LATENCY,
     TIMER,
     WORK,
     Tolerance,
-    request_tolerance,
+    build_request_tolerance,
 )
 from simswarm.live.validate.runs import REAL_COLUMNS, Outcome, RealColumn, RealRun, Sample
-from simswarm.runner.expectations.checks import is_held
+from simswarm.runner.expectations.checks import must_stay_in_bounds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model import expect as model
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.words import plural
 
 UNLIKELY = 0.01
-"""Real verdicts are not predicted if the seeds give as many of them with a smaller probability."""
+"""The significance level below which real verdict frequencies count as mispredicted."""
 Unit = Literal["s", "%", "requests", ""]
 LOST = "the run was lost"
 
@@ -50,45 +51,48 @@ class Measure(NamedTuple):
     tolerance: Tolerance
 
     def text(self, *values: float) -> str:
-        """Return a value, or a range of two, with the unit."""
+        """Format one value, or two values as a range, followed by the unit."""
         is_time = self.unit == "s" and self.tolerance != LATENCY
         digits = [f"{value:.1f}" if is_time else f"{value:.3g}" for value in values]
         if self.unit in ("", "requests"):
-            digits = [as_text(round(value, 1)) for value in values]
+            digits = [format_value(round(value, 1)) for value in values]
         unit = {"s": " s", "%": "%"}.get(self.unit, "")
         return "..".join(dict.fromkeys(digits)) + unit
 
 
 @dataclass(frozen=True)
 class Cell:
-    """One expectation in one column."""
+    """The outcomes of one expectation for one kind of run: simulated, live or docker."""
 
     outcomes: tuple[Outcome, ...] = ()
-    """One for each seed or real run."""
+    """One outcome per seed or real run."""
     predicted: bool | None = None
-    """Of a real column; None: it can't be judged."""
+    """True if the simulation predicted these real outcomes, or None if that is inconclusive."""
     reason: str = ""
     is_doubtful: bool = False
-    """True if it can't be judged because its only decided runs were misses without evidence."""
+    """True if all decided runs differed from the simulation, but only inconclusively."""
 
     @property
     def values(self) -> list[float]:
         """The measured numbers."""
-        return [one.value for one in self.outcomes if one.value is not None]
+        return [outcome.value for outcome in self.outcomes if outcome.value is not None]
 
     @property
     def lower_bounds(self) -> list[float]:
-        """The lower bounds, in seconds, of the times that were unknown when their runs ended."""
+        """Lower bounds, in seconds, for the durations still in progress when their runs ended."""
         return [run.waited for run in self.outcomes if run.waited and run.verdict != "pass"]
 
     @property
     def verdicts(self) -> Counter[str]:
         """The number of runs with each verdict."""
-        return Counter(one.verdict for one in self.outcomes)
+        return Counter(outcome.verdict for outcome in self.outcomes)
 
     @property
     def verdict(self) -> str | None:
-        """The verdict of all decided runs, else `mixed` or `undecided`; None without runs."""
+        """The common verdict of the decided runs, or `mixed` if they disagree.
+
+        The value is `undecided` if no run was decided, and None if there are no runs.
+        """
         decided = [verdict for verdict in self.verdicts if verdict != "undecided"]
         if not decided:
             return "undecided" if self.outcomes else None
@@ -97,17 +101,17 @@ class Cell:
 
 @dataclass(frozen=True)
 class Prediction:
-    """One expectation in all columns."""
+    """The simulated and real outcomes of one expectation."""
 
     name: str
     measure: Measure
     simulated: Cell
     real: Mapping[RealColumn, Cell]
-    """The columns that ran."""
+    """The outcomes for each kind of real run (live or docker) that was executed."""
 
     @property
     def predicted(self) -> bool | None:
-        """False if a column was missed, True if all were predicted, else None."""
+        """True if all real outcomes were predicted, False if any was not, None if inconclusive."""
         found = [cell.predicted for cell in self.real.values()]
         if False in found:
             return False
@@ -115,7 +119,7 @@ class Prediction:
 
     @property
     def reason(self) -> str:
-        """The reasons of all columns, each with the columns that give it."""
+        """The explanations of the result, each labeled with the kinds of run it applies to."""
         columns: dict[str, list[str]] = {}
         for column, cell in self.real.items():
             if cell.reason:
@@ -124,25 +128,25 @@ class Prediction:
         return listed if self.real else "there is no real run"
 
 
-def predictions(
+def evaluate_predictions(
     scenario: Scenario,
     samples: Sequence[Sample],
     runs: Sequence[RealRun],
     failures: Mapping[RealColumn, str],
 ) -> list[Prediction]:
-    """Judge all expectations of a scenario, and those that every scenario has without naming them.
+    """Evaluate the predictions for a scenario's explicit and implicit expectations.
 
     Args:
-        scenario: as it was simulated.
+        scenario: the scenario that was simulated.
         samples: its runs, one per seed.
         runs: the real runs.
         failures: the columns whose swarm didn't start, with the reason.
     """
     seconds = max((run.sample.history.end for run in runs), default=0.0)
-    names = model.expectation_names(scenario.expect)
+    names = model.derive_expectation_names(scenario.expect)
     measures = {
-        name: measure_of(one.check, scenario, seconds)
-        for name, one in zip(names, scenario.expect, strict=True)
+        name: build_measure(expectation.check, scenario, seconds)
+        for name, expectation in zip(names, scenario.expect, strict=True)
     }
     # These are in a result only if they have failed.
     everything = [*samples, *(run.sample for run in runs)]
@@ -157,55 +161,60 @@ def predictions(
         simulated = Cell(tuple(sample.outcomes.get(name, absent) for sample in samples))
         real: dict[RealColumn, Cell] = {}
         for column in REAL_COLUMNS:
-            own = [(run, _outcome(run, name, absent)) for run in runs if run.column == column]
+            own = [(run, _get_outcome(run, name, absent)) for run in runs if run.column == column]
             if own:
-                real[column] = _judge_column(own, simulated, measure)
+                real[column] = _compare_real_runs_to_simulation(own, simulated, measure)
             elif column in failures:
                 real[column] = Cell(reason="no run")
         found.append(Prediction(name, measure, simulated, real))
     return found
 
 
-def measure_of(check: model.Check, scenario: Scenario, seconds: float) -> Measure:
-    """Return the unit and tolerance of what an expectation measures in a run of this length."""
+def build_measure(check: model.Check, scenario: Scenario, seconds: float) -> Measure:
+    """Return the unit and tolerance of an expectation's value, for a run of `seconds` seconds."""
     match check:
         case model.LeaderElected():
             return Measure("s", TIMER)
         case model.Converged() | model.UpdateReaches() | model.Eventually():
             return Measure("s", WORK)
-        case model.Running() | model.Spread() | model.Placement() if not is_held(check):
+        case model.Running() | model.Spread() | model.Placement() if not must_stay_in_bounds(check):
             return Measure("s", WORK)
         case model.Availability():
-            return _availability(check, scenario, seconds)
+            return _build_availability_measure(check, scenario, seconds)
     return Measure("", EXACT)
 
 
-def _availability(check: model.Availability, scenario: Scenario, seconds: float) -> Measure:
-    """Return the measure of the limit whose value is reported: the last one that is given."""
-    flows = zip(flow_names(scenario.traffic), scenario.traffic, strict=True)
+def _build_availability_measure(
+    check: model.Availability, scenario: Scenario, seconds: float
+) -> Measure:
+    """Return the unit and tolerance of the value that an availability check reports.
+
+    If the check sets several limits, the reported value belongs to the last one.
+    """
+    flows = zip(list_flow_names(scenario.traffic), scenario.traffic, strict=True)
     rates = [SECOND / flow.rate.interval for name, flow in flows if check.flow in (None, name)]
     if check.latency is not None:
         return Measure("s", LATENCY)
     if isinstance(check.failed_requests, Portion):
-        return Measure("%", request_tolerance(100 / seconds if seconds else 0.0))
+        return Measure("%", build_request_tolerance(100 / seconds if seconds else 0.0))
     if check.failed_requests is not None:
-        return Measure("requests", request_tolerance(min(rates, default=0.0)))
+        return Measure("requests", build_request_tolerance(min(rates, default=0.0)))
     if check.broken_connections is not None or isinstance(check.min, int):
         return Measure("", EXACT)
     return Measure("s", WORK) if check.min is None else Measure("%", EXACT)
 
 
-def _outcome(run: RealRun, name: str, absent: Outcome) -> Outcome:
+def _get_outcome(run: RealRun, name: str, absent: Outcome) -> Outcome:
     if run.lost:
         return Outcome("undecided", None, f"{LOST} ({run.lost})")
     return run.sample.outcomes.get(name, absent)
 
 
-def _judge_column(
+def _compare_real_runs_to_simulation(
     runs: Sequence[tuple[RealRun, Outcome]], simulated: Cell, measure: Measure
 ) -> Cell:
     outcomes = tuple(outcome for _, outcome in runs)
-    decided = [one for one in simulated.outcomes if one.verdict != "undecided"]
+    decided = [outcome for outcome in simulated.outcomes if outcome.verdict != "undecided"]
     if not decided:
         why = (
             f"undecided when simulated: {simulated.outcomes[0].message}"
@@ -216,52 +225,59 @@ def _judge_column(
     hits: list[Outcome] = []
     misses, doubts, is_doubtful = [], [], False
     for run, outcome in runs:
-        fault = run.fault_before(outcome.at if outcome.verdict == "pass" else None)
+        fault = run.find_fault_before(outcome.at if outcome.verdict == "pass" else None)
         if outcome.verdict == "undecided":
             doubts.append(outcome.message or "undecided")
-        elif not (miss := _miss(outcome, decided, measure)):
+        elif not (miss := _describe_miss(outcome, decided, measure)):
             hits.append(outcome)
-        elif fault and not _is_early(outcome, decided, measure):
+        elif fault and not _is_below_simulated_range(outcome, decided, measure):
             is_doubtful = True
-            doubts.append(f"{miss}, but the machine disturbed the run ({fault})")
+            doubts.append(f"{miss}, but a machine fault affected the run ({fault})")
         else:
             misses.append(miss)
-    misses = misses or _unlikely_verdicts(hits, decided)
-    if misses and len(simulated.outcomes) < ENOUGH:
+    misses = misses or _describe_unlikely_verdicts(hits, decided)
+    if misses and len(simulated.outcomes) < MIN_SEEDS:
         return Cell(
-            outcomes, None, f"{misses[0]}, but a miss needs {ENOUGH} seeds", is_doubtful=True
+            outcomes, None, f"{misses[0]}, but a miss needs {MIN_SEEDS} seeds", is_doubtful=True
         )
     if misses:
-        return Cell(outcomes, False, _joined(misses))
+        return Cell(outcomes, False, _join_unique(misses))
     if hits and doubts:
-        return Cell(outcomes, True, f"{plural(len(doubts), 'run')} left out: {_joined(doubts)}")
-    return Cell(outcomes, True if hits else None, _joined(doubts), is_doubtful)
+        return Cell(
+            outcomes, True, f"{plural(len(doubts), 'run')} left out: {_join_unique(doubts)}"
+        )
+    return Cell(outcomes, True if hits else None, _join_unique(doubts), is_doubtful)
 
 
-def _is_early(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> bool:
-    """Return True if a time is too short. A machine that stalls makes nothing faster."""
-    values = [one.value for one in simulated if one.value is not None]
+def _is_below_simulated_range(
+    real: Outcome, simulated: Sequence[Outcome], measure: Measure
+) -> bool:
+    """Return True if a real duration is shorter than all simulated ones, beyond the tolerance.
+
+    A stall of the machine can't explain such a difference.
+    """
+    values = [outcome.value for outcome in simulated if outcome.value is not None]
     if measure.unit != "s" or real.value is None or real.verdict != "pass" or not values:
         return False
     return real.value < measure.tolerance.widen(min(values), max(values))[0]
 
 
-def _joined(texts: Iterable[str]) -> str:
+def _join_unique(texts: Iterable[str]) -> str:
     return "; ".join(dict.fromkeys(texts))
 
 
-def _miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
+def _describe_miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
     """Describe how a decided real outcome differs from all simulated ones; empty if it doesn't."""
-    alike = [one for one in simulated if one.verdict == real.verdict]
+    alike = [outcome for outcome in simulated if outcome.verdict == real.verdict]
     if not alike:
         verb = "passed" if real.verdict == "pass" else "failed"
-        return f"it {verb}, which it does with no seed" + (
+        return f"the real run {verb}, unlike every simulated run" + (
             f" ({real.message})" if real.message else ""
         )
-    if real.is_partial or all(one.is_partial for one in alike):
+    if real.is_partial or all(outcome.is_partial for outcome in alike):
         return ""
-    values = [one.value for one in simulated if one.value is not None]
-    endless = [one for one in alike if one.value is None and not one.is_partial]
+    values = [outcome.value for outcome in simulated if outcome.value is not None]
+    endless = [outcome for outcome in alike if outcome.value is None and not outcome.is_partial]
     if real.value is None:
         if endless:
             return ""
@@ -270,7 +286,11 @@ def _miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
         if real.waited is not None and real.waited <= highest:
             return ""
         return f"{real.message}, simulated {measure.text(min(values), max(values))}"
-    waits = [one.waited for one in endless if one.verdict == "fail" and one.waited is not None]
+    waits = [
+        outcome.waited
+        for outcome in endless
+        if outcome.verdict == "fail" and outcome.waited is not None
+    ]
     if waits and real.value >= measure.tolerance.widen(min(waits), max(waits))[0]:
         return ""  # A simulated run has ended before that time.
     if not values:
@@ -281,16 +301,16 @@ def _miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
     return f"{measure.text(real.value)} is outside {measure.text(max(lowest, 0.0), highest)}"
 
 
-def _unlikely_verdicts(real: Sequence[Outcome], simulated: Sequence[Outcome]) -> list[str]:
-    """Describe a verdict that seeds do give, but too rarely for the real runs that have it."""
+def _describe_unlikely_verdicts(real: Sequence[Outcome], simulated: Sequence[Outcome]) -> list[str]:
+    """Describe the verdicts that are much more frequent in real runs than in simulation."""
     found, runs = [], len(real)
-    for verdict, count in Counter(one.verdict for one in real).items():
-        seeds = sum(one.verdict == verdict for one in simulated)
+    for verdict, count in Counter(outcome.verdict for outcome in real).items():
+        seeds = sum(outcome.verdict == verdict for outcome in simulated)
         share = seeds / len(simulated)
-        chance = sum(
+        probability = sum(
             comb(runs, k) * share**k * (1 - share) ** (runs - k) for k in range(count, runs + 1)
         )
-        if chance < UNLIKELY:
+        if probability < UNLIKELY:
             found.append(
                 f"{verdict} in {count} of {plural(runs, 'run')}, "
                 f"but with only {seeds} of {len(simulated)} seeds"

@@ -1,4 +1,4 @@
-"""Reduces a run, simulated or real, to what a validation needs, and simulates seeds."""
+"""Summarize simulated and real runs for validation, and simulate a scenario over many seeds."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from typing import Literal
 import msgspec
 
 from simswarm.live.compare.history import History
-from simswarm.live.compare.sides import of_bundle, of_run
+from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
-from simswarm.runner.executor import result_of
+from simswarm.runner.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.bundle import Bundle, BundleError
-from simswarm.runner.results.result import Json, expectation_json
-from simswarm.runner.runner import measure_late_times, play
+from simswarm.runner.results.result import Json, serialize_expectation
+from simswarm.runner.runner import measure_durations_past_end, play
 from simswarm.scenario.loading.load import load_locked
-from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.images import shorten_image_name
 
 SEEDS_PER_JOB = 5
 RealColumn = Literal["live", "docker"]
@@ -31,20 +31,20 @@ class Outcome:
 
     verdict: Verdict
     value: float | None = None
-    """The measured number; None if there is none, or only that of a part of the window."""
+    """The measured value, or None if it is missing or covers only part of the time window."""
     message: str = ""
     at: float | None = None
     waited: float | None = None
-    """A lower bound in seconds for a time that was still unknown when the run ended."""
+    """A lower bound, in seconds, for a duration that was still in progress when the run ended."""
     is_partial: bool = False
 
 
 @dataclass(frozen=True)
 class Sample:
-    """One run of a scenario."""
+    """The summary of one run of a scenario: its outcomes, history and measured spans."""
 
     outcomes: Mapping[str, Outcome]
-    """By the name of the expectation."""
+    """The outcome of each expectation, by name."""
     broken: Mapping[str, str]
     """The invariants that were broken, each with its first violation."""
     history: History
@@ -57,32 +57,32 @@ class RealRun:
 
     column: RealColumn
     path: str
-    """Its bundle."""
+    """The path of the run's bundle."""
     sample: Sample
     result: Json
     lost: str = ""
-    """The reason why it wasn't observed to its end; empty if it was."""
+    """The reason why the run wasn't observed to its end; empty if it was."""
     faults: tuple[tuple[float, str], ...] = ()
     """The faults of the machine, each with the time at which it first occurred."""
-    stand_ins: frozenset[str] = frozenset()
-    """The images that the stand-in has played."""
+    stub_images: frozenset[str] = frozenset()
+    """The images that the stub replaced."""
     deviations: tuple[str, ...] = ()
-    """Sentences on the parts of its scenario that this kind of swarm didn't carry out."""
+    """Warnings about the parts of the scenario that this kind of swarm didn't reproduce."""
     round_trips: tuple[float, ...] = field(default=(), repr=False)
-    """Seconds, between hosts."""
+    """The measured round-trip times between hosts, in seconds."""
     lost_trips: int = 0
     load: float = 0.0
-    """The machine's load average per CPU at the end of the run; 0 if it isn't known."""
+    """The machine's load average per CPU at the end of the run; 0 if unknown."""
     other_settings: tuple[str, ...] = ()
-    """The differences between the scenario that it ran and the one that is validated."""
+    """The differences between this run's scenario and the scenario being validated."""
 
     @property
     def is_overloaded(self) -> bool:
-        """True if on average as many processes waited for a CPU as had one, or more."""
+        """True if the load average was at least 2 per CPU."""
         return self.load >= 2
 
-    def fault_before(self, t: float | None) -> str:
-        """Return the first fault of the machine up to a time (None: any), or an empty text."""
+    def find_fault_before(self, t: float | None) -> str:
+        """Return the first machine fault up to time `t` (any time if None), or "" if none."""
         return next((text for at, text in self.faults if t is None or at <= t), "")
 
 
@@ -92,55 +92,59 @@ def read_real_run(bundle: Bundle) -> RealRun:
     Raises:
         ScenarioError: it is damaged, simulated, or had no real containers.
     """
-    history = of_bundle(bundle)
+    history = read_bundle_history(bundle)
     result = bundle.result
-    if not history.is_played or result["live"].get("engine") == "none":
-        what = "had no real containers" if history.is_played else "is simulated"
+    if not history.is_real_time or result["live"].get("engine") == "none":
+        what = "had no real containers" if history.is_real_time else "is simulated"
         raise BundleError(
             f"{bundle.path}: this run {what}, so nothing in it was measured; "
             "simswarm validate and simswarm live run save real runs"
         )
     try:
-        return _real_run(bundle, history)
+        return _parse_real_run(bundle, history)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
-        raise BundleError(f"{bundle.path}: a part is damaged ({error!r})") from None
+        raise BundleError(f"{bundle.path}: the bundle is damaged ({error!r})") from None
 
 
-def _real_run(bundle: Bundle, history: History) -> RealRun:
+def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
     result = bundle.result
     result["seed"] = int(result["seed"])
-    records = [one for one in bundle if one["kind"] in KINDS or one["kind"].startswith("live.")]
-    faults = [one for one in records if one["kind"] == "live.host_fault"]
-    trips = [one for one in records if one["kind"] == "live.round_trips"]
+    records = [
+        record for record in bundle if record["kind"] in KINDS or record["kind"].startswith("live.")
+    ]
+    faults = [record for record in records if record["kind"] == "live.host_fault"]
+    trips = [record for record in records if record["kind"] == "live.round_trips"]
     return RealRun(
         column="docker" if history.source == "docker" else "live",
         path=str(bundle.path),
-        sample=_sample(result, history, measure_spans(records)),
+        sample=_build_sample(result, history, measure_spans(records)),
         result=result,
         lost=str(result["live"].get("undecided") or ""),
-        faults=tuple((one["t"], str(one["text"])) for one in faults),
-        stand_ins=frozenset(map(plain_name, result["live"].get("stand_ins") or ())),
-        deviations=_deviations(bundle, history),
-        round_trips=tuple(float(seconds) for one in trips for seconds in one["seconds"]),
-        lost_trips=sum(int(one["lost"]) for one in trips),
+        faults=tuple((fault["t"], str(fault["text"])) for fault in faults),
+        stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
+        deviations=_list_scenario_deviations(bundle, history),
+        round_trips=tuple(float(seconds) for trip in trips for seconds in trip["seconds"]),
+        lost_trips=sum(int(trip["lost"]) for trip in trips),
         load=float(bundle.meta.get("load") or 0),
     )
 
 
-def _deviations(bundle: Bundle, history: History) -> tuple[str, ...]:
-    """Return those of a run's warnings that come from the check of its scenario, except the one
-    that names the stand-ins."""
+def _list_scenario_deviations(bundle: Bundle, history: History) -> tuple[str, ...]:
+    """Return a run's warnings about unsupported scenario features, except the stub warning."""
     # Imported here, because the workers that simulate seeds need nothing of live runs.
     from simswarm.live.options import LiveOptions
-    from simswarm.live.support import live_differences
+    from simswarm.live.support import list_live_warnings
 
     options = LiveOptions("docker" if history.source == "docker" else "simswarm")
-    possible = live_differences(load_locked(bundle.lock), options, [])
+    possible = list_live_warnings(load_locked(bundle.lock), options, [])
     return tuple(text for text in bundle.result["warnings"] if text in possible)
 
 
-def _sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:
-    outcomes = {str(one["name"]): _outcome(one) for one in result["expectations"]}
+def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:
+    outcomes = {
+        str(expectation["name"]): _parse_outcome(expectation)
+        for expectation in result["expectations"]
+    }
     if unmet := result.get("unmet_premises"):
         # Two runs that pass without the scenario's faults confirm nothing about those faults.
         undecided = Outcome("undecided", None, f"{unmet[0]['name']}: {unmet[0]['message']}")
@@ -149,42 +153,55 @@ def _sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:
             for name, outcome in outcomes.items()
         }
     broken = {
-        str(one["name"]): str(one["violations"][0]["message"])
-        for one in result["invariants"]
-        if one["violations"]
+        str(invariant["name"]): str(invariant["violations"][0]["message"])
+        for invariant in result["invariants"]
+        if invariant["violations"]
     }
     return Sample(outcomes, broken, history, spans)
 
 
-def _outcome(found: Json) -> Outcome:
-    if found["verdict"] not in ("pass", "fail", "undecided"):
+def _parse_outcome(expectation: Json) -> Outcome:
+    if expectation["verdict"] not in ("pass", "fail", "undecided"):
         raise ValueError("unknown verdict")
-    is_partial = bool(found.get("partial"))
-    value = None if is_partial or found["verdict"] == "undecided" else _number(found["measured"])
-    at, waited = _number(found["at"]), _number(found.get("waited"))
-    if waited is not None and found["verdict"] == "fail":
+    is_partial = bool(expectation.get("partial"))
+    value = (
+        None
+        if is_partial or expectation["verdict"] == "undecided"
+        else _to_optional_float(expectation["measured"])
+    )
+    at, waited = (
+        _to_optional_float(expectation["at"]),
+        _to_optional_float(expectation.get("waited")),
+    )
+    if waited is not None and expectation["verdict"] == "fail":
         value = None  # a downtime that hasn't ended
-    return Outcome(found["verdict"], value, str(found["message"]), at, waited, is_partial)
+    return Outcome(
+        expectation["verdict"], value, str(expectation["message"]), at, waited, is_partial
+    )
 
 
-def _number(value: object) -> float | None:
+def _to_optional_float(value: object) -> float | None:
     return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
 def simulate(lock: str, seeds: Sequence[int], pool: Executor) -> Iterator[Sample]:
-    """Run a locked scenario once per seed in a pool, and yield the runs in that order."""
+    """Simulate a resolved scenario once per seed in a process pool; yield results in seed order."""
     chunks = [seeds[at : at + SEEDS_PER_JOB] for at in range(0, len(seeds), SEEDS_PER_JOB)]
-    for job in [pool.submit(simulate_here, lock, chunk) for chunk in chunks]:
-        yield from result_of(job)
+    for job in [pool.submit(simulate_in_process, lock, chunk) for chunk in chunks]:
+        yield from get_job_result(job)
 
 
-def simulate_here(lock: str, seeds: Sequence[int]) -> list[Sample]:
-    """Run a locked scenario once per seed in this process."""
+def simulate_in_process(lock: str, seeds: Sequence[int]) -> list[Sample]:
+    """Simulate a resolved scenario once per seed in the current process."""
     scenario, decode = load_locked(lock), msgspec.json.Decoder().decode
     samples = []
     for seed in seeds:
         run = play(scenario, seed=seed, digest=False)
-        spans = measure_spans(decode(one.line()) for one in run.records if one.kind in KINDS)
-        expectations = list(map(expectation_json, measure_late_times(scenario, run)))
-        samples.append(_sample(run.result | {"expectations": expectations}, of_run(run), spans))
+        spans = measure_spans(
+            decode(record.line()) for record in run.records if record.kind in KINDS
+        )
+        expectations = list(map(serialize_expectation, measure_durations_past_end(scenario, run)))
+        samples.append(
+            _build_sample(run.result | {"expectations": expectations}, read_run_history(run), spans)
+        )
     return samples

@@ -1,4 +1,4 @@
-"""Scores a prediction without any tolerance, to tell whether calibration has improved it."""
+"""Score a prediction without tolerances, to show whether calibration has improved it."""
 
 from __future__ import annotations
 
@@ -12,46 +12,48 @@ from simswarm.live.validate.runs import RealRun, Sample
 
 @dataclass(frozen=True)
 class Score:
-    """The quality of a prediction of some real times."""
+    """The accuracy with which the simulation predicted a set of measured durations."""
 
     times: int
     inside: int
-    """The number of times between the lowest and the highest simulated one."""
+    """The number of measured durations that lie within the simulated range."""
     mean_error: float | None
-    """The mean distance in seconds from the simulated median; None without times."""
+    """The mean absolute error from the simulated median, in seconds; None without measurements."""
 
 
-def scores(
-    found: Sequence[Prediction], samples: Sequence[Sample], runs: Sequence[RealRun]
+def compute_scores(
+    predictions: Sequence[Prediction], samples: Sequence[Sample], runs: Sequence[RealRun]
 ) -> dict[str, Score]:
-    """Score the times of `expectations`, of `tasks` (create, start, …) and of `boots`, and `all`.
+    """Score the predicted durations by category: `expectations`, `tasks`, `boots` and `all`.
 
     Lost runs are left out. A task's time is compared with the same time of the same service.
     """
     simulated: dict[tuple[str, str], list[float]] = {}
     for span in (span for sample in samples for span in sample.spans):
         simulated.setdefault((span.quantity, span.service), []).append(span.seconds)
-    groups = {"expectations": list(_of_expectations(found)), "tasks": [], "boots": []}
+    groups = {"expectations": list(_score_expectations(predictions)), "tasks": [], "boots": []}
     for span in (span for run in runs if not run.lost for span in run.sample.spans):
         if values := simulated.get((span.quantity, span.service)):
             group = "boots" if span.quantity == "boot" else "tasks"
-            groups[group].append(_against(span.seconds, values))
+            groups[group].append(_compare_real_and_simulated_time(span.seconds, values))
     groups["all"] = [pair for pairs in groups.values() for pair in pairs]
-    return {name: _score(pairs) for name, pairs in groups.items()}
+    return {name: _compute_score(pairs) for name, pairs in groups.items()}
 
 
-def _of_expectations(found: Sequence[Prediction]) -> Iterator[tuple[bool, float]]:
-    for one in found:
-        if one.measure.unit == "s" and (values := one.simulated.values):
+def _score_expectations(predictions: Sequence[Prediction]) -> Iterator[tuple[bool, float]]:
+    for prediction in predictions:
+        if prediction.measure.unit == "s" and (values := prediction.simulated.values):
             yield from (
-                _against(real, values) for cell in one.real.values() for real in cell.values
+                _compare_real_and_simulated_time(real, values)
+                for cell in prediction.real.values()
+                for real in cell.values
             )
 
 
-def _against(real: float, simulated: Sequence[float]) -> tuple[bool, float]:
+def _compare_real_and_simulated_time(real: float, simulated: Sequence[float]) -> tuple[bool, float]:
     return min(simulated) <= real <= max(simulated), abs(real - median(simulated))
 
 
-def _score(pairs: Sequence[tuple[bool, float]]) -> Score:
+def _compute_score(pairs: Sequence[tuple[bool, float]]) -> Score:
     error = fmean(error for _, error in pairs) if pairs else None
     return Score(len(pairs), sum(is_inside for is_inside, _ in pairs), error)

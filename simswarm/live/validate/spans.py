@@ -1,4 +1,4 @@
-"""Measures in a trace how long containers and machines took, in simulated and real runs alike.
+"""Measure container lifecycle durations and node boot times from a simulated or real trace.
 
     create    the task was assigned          ──> its container was created
     start     created, and allowed to start  ──> started
@@ -7,8 +7,8 @@
     stop      the task was told to stop      ──> its container has ended
     boot      a machine was switched on      ──> its node runs
 
-A span that begins with a manager's order includes the way of that order to the node. It is left
-out if a fault, or a change of the leader or of the node's state, may have held the order up.
+A span that begins with a manager's decision includes its delivery to the node. The span is omitted
+if a fault, or a change of the leader or of the node's state, may have delayed that delivery.
 """
 
 from __future__ import annotations
@@ -18,65 +18,67 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from simswarm.live.compare.history import STOPPING
-from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.images import shorten_image_name
 
 Record = Mapping[str, Any]
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "boot"]
 KILLED = 137
-_OF_ALL_NODES = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
-_OF_ONE_NODE = frozenset({"process.crash", "process.restart", "process.pause", "process.resume"})
+_CLUSTER_WIDE_KINDS = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
+_PER_NODE_KINDS = frozenset({"process.crash", "process.restart", "process.pause", "process.resume"})
 KINDS = frozenset(
     {
-        *_OF_ALL_NODES,
-        *_OF_ONE_NODE,
+        *_CLUSTER_WIDE_KINDS,
+        *_PER_NODE_KINDS,
         *("task.state", "node.state", "process.power"),
         *("engine.container", "engine.health", "engine.listen"),
     }
 )
-"""The kinds of records that are used."""
+"""The kinds of trace records from which spans are measured."""
 
 
 @dataclass(frozen=True)
 class Span:
-    """One measured time."""
+    """One measured duration, such as the start time of a container."""
 
     quantity: Quantity
     seconds: float
     image: str = ""
-    """Without a digest and the tag `latest`; empty for a boot."""
+    """The image name without its digest or a `latest` tag; empty for a boot."""
     service: str = ""
     task: str = ""
     was_killed: bool = False
-    """True for a stop that ended with SIGKILL."""
+    """True if the container had to be stopped with SIGKILL."""
     node: str = ""
-    """Of a boot."""
+    """The node that booted; empty for other quantities."""
 
 
 def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
-    """Return all spans of a trace, whose records are JSON objects in order of time."""
+    """Return all durations measured in a trace, given its JSON records in chronological order."""
     seen = [record for record in records if record["kind"] in KINDS]
     by_task: dict[str, list[Record]] = {}
     for record in seen:
         if record.get("task"):
             by_task.setdefault(record["task"], []).append(record)
-    hindrances = list(_hindrances(seen))
-    of_tasks = (span for own in by_task.values() for span in _of_task(own, hindrances))
-    return (*of_tasks, *_boots(seen))
+    disruptions = list(_find_delivery_disruptions(seen))
+    of_tasks = (
+        span for own in by_task.values() for span in _measure_task_durations(own, disruptions)
+    )
+    return (*of_tasks, *_measure_node_boot_times(seen))
 
 
-def _hindrances(records: Iterable[Record]) -> Iterator[tuple[float, str]]:
-    """Yield the time and node of everything that may hold up an order; no node means all."""
+def _find_delivery_disruptions(records: Iterable[Record]) -> Iterator[tuple[float, str]]:
+    """Yield (time, node) for each event that may delay delivery to a node; "" means all nodes."""
     for record in records:
-        if record["kind"] in _OF_ALL_NODES:
+        if record["kind"] in _CLUSTER_WIDE_KINDS:
             yield record["t"], ""
-        elif record["kind"] in _OF_ONE_NODE:
+        elif record["kind"] in _PER_NODE_KINDS:
             yield from ((record["t"], node) for node in record["targets"])
         elif record["kind"] == "node.state":
             yield record["t"], record["subject"]
 
 
-def _moments(records: Iterable[Record]) -> Iterator[tuple[str, Record]]:
-    """Name the records of one task at which a span begins or ends."""
+def _find_task_milestones(records: Iterable[Record]) -> Iterator[tuple[str, Record]]:
+    """Yield (milestone, record) for each task record that starts or ends a measured duration."""
     for record in records:
         match record["kind"]:
             case "task.state":
@@ -91,9 +93,11 @@ def _moments(records: Iterable[Record]) -> Iterator[tuple[str, Record]]:
                 yield "listen", record
 
 
-def _of_task(records: list[Record], hindrances: list[tuple[float, str]]) -> Iterator[Span]:
+def _measure_task_durations(
+    records: list[Record], disruptions: list[tuple[float, str]]
+) -> Iterator[Span]:
     first: dict[str, Record] = {}
-    for moment, record in _moments(records):
+    for moment, record in _find_task_milestones(records):
         first.setdefault(moment, record)
     if "create" not in first or "assigned" not in first:
         return
@@ -111,15 +115,15 @@ def _of_task(records: list[Record], hindrances: list[tuple[float, str]]) -> Iter
         if begins not in first or ends not in first:
             continue
         since, until = first[begins]["t"], first[ends]["t"]
-        is_order = first[begins]["kind"] == "task.state"
-        is_held_up = any(since <= t <= until and where in ("", node) for t, where in hindrances)
-        if until >= since and not (is_order and is_held_up):
+        starts_at_manager = first[begins]["kind"] == "task.state"
+        is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
+        if until >= since and not (starts_at_manager and is_delayed):
             was_killed = first[ends].get("exit_code") == KILLED
-            image = plain_name(task["image"])
+            image = shorten_image_name(task["image"])
             yield Span(quantity, until - since, image, task["service"], task["task"], was_killed)
 
 
-def _boots(records: Iterable[Record]) -> Iterator[Span]:
+def _measure_node_boot_times(records: Iterable[Record]) -> Iterator[Span]:
     switched_on: dict[str, float] = {}
     for record in records:
         if record["kind"] not in ("process.power", "process.restart"):

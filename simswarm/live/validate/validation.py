@@ -1,8 +1,8 @@
-"""Judges real runs of a scenario against its simulation, and gives the result as JSON.
+"""Evaluate real runs of a scenario against its simulation, and serialize the result as JSON.
 
-Even a perfect model leaves a real value outside the range of N seeds in 2 of N + 1 cases. So a miss
-with the first seeds is judged again with more of them, where that happens once in 100 cases, before
-any tolerance.
+Even with a perfect model, a real value falls outside the range of N seeds in 2 of N + 1 cases. A
+miss with the first seeds is therefore evaluated again with more seeds, which reduces that rate to 1
+in 100 before any tolerance is applied.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 
-from simswarm.live.compare.sides import as_it_ran
-from simswarm.live.validate.differences import Difference, differences
-from simswarm.live.validate.prediction import Cell, Prediction, predictions
-from simswarm.live.validate.reasons import likely_reasons
+from simswarm.live.compare.sides import adapt_scenario_to_real_run
+from simswarm.live.validate.differences import Difference, find_differences
+from simswarm.live.validate.prediction import Cell, Prediction, evaluate_predictions
+from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
-from simswarm.live.validate.score import scores
+from simswarm.live.validate.score import compute_scores
 from simswarm.runner.results.result import Json
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
@@ -29,7 +29,7 @@ class Validation:
     """The result of a validation."""
 
     scenario: Scenario
-    """As it was simulated."""
+    """The scenario that was simulated."""
     samples: Sequence[Sample]
     runs: Sequence[RealRun]
     expectations: Sequence[Prediction]
@@ -38,18 +38,22 @@ class Validation:
 
     @property
     def predicted(self) -> bool | None:
-        """False after any miss; True if an expectation was predicted and nothing is doubtful."""
-        found = [one.predicted for one in self.expectations]
+        """True if the simulation predicted the real runs, False if not, None if inconclusive.
+
+        Any misprediction makes it False. True requires at least one correctly predicted
+        expectation, matching settings and no doubtful results.
+        """
+        found = [expectation.predicted for expectation in self.expectations]
         if False in found or any(fact.decides for fact in self.differences):
             return False
         if self.other_settings or any(fact.doubt for fact in self.differences):
             return None
-        cells = (cell for one in self.expectations for cell in one.real.values())
+        cells = (cell for expectation in self.expectations for cell in expectation.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None
 
     @property
     def other_settings(self) -> list[str]:
-        """The settings that the real runs didn't have. Agreement with such runs proves nothing."""
+        """The settings that differed in the real runs; any difference invalidates a match."""
         return [setting for run in self.runs for setting in run.other_settings]
 
     @property
@@ -59,24 +63,26 @@ class Validation:
         return list(dict.fromkeys(str(version) for version in versions if version))
 
     @property
-    def stand_ins(self) -> list[str]:
-        """The images that the stand-in has played."""
-        return sorted({image for run in self.runs for image in run.stand_ins})
+    def stub_images(self) -> list[str]:
+        """The images that the stub replaced in any real run."""
+        return sorted({image for run in self.runs for image in run.stub_images})
 
     def to_json(self) -> Json:
         """Return the result as `docs/how-to/validate.md` describes it."""
-        scored = scores(self.expectations, self.samples, self.runs)
+        scored = compute_scores(self.expectations, self.samples, self.runs)
         return {
             "scenario": self.scenario.name,
             "predicted": self.predicted,
-            "expectations": [_expectation_json(one) for one in self.expectations],
+            "expectations": [
+                _expectation_to_json(expectation) for expectation in self.expectations
+            ],
             "bundles": {
                 column: [run.path for run in self.runs if run.column == column]
                 for column in REAL_COLUMNS
             },
             "seeds": len(self.samples),
             "engine_version": next(iter(self.engine_versions), None),
-            "stand_ins": self.stand_ins,
+            "stub_images": self.stub_images,
             "facts": [asdict(fact) for fact in self.differences],
             "other_settings": self.other_settings,
             "reasons": list(self.reasons),
@@ -84,8 +90,8 @@ class Validation:
         }
 
 
-def simulated_scenario(scenario: Scenario, runs: Sequence[RealRun]) -> Scenario:
-    """Return a scenario with the conditions of its real runs (`as_it_ran`).
+def build_simulated_scenario(scenario: Scenario, runs: Sequence[RealRun]) -> Scenario:
+    """Return the scenario adjusted to match its real runs; see `adapt_scenario_to_real_run`.
 
     Raises:
         ScenarioError: the runs had different random faults.
@@ -94,59 +100,66 @@ def simulated_scenario(scenario: Scenario, runs: Sequence[RealRun]) -> Scenario:
         return scenario
     if scenario.nemesis is not None and len({run.result["seed"] for run in runs}) > 1:
         raise ScenarioError("these runs have different seeds, and so different random faults")
-    return as_it_ran(scenario, runs[0].result, [run.sample.history for run in runs])
+    return adapt_scenario_to_real_run(
+        scenario, runs[0].result, [run.sample.history for run in runs]
+    )
 
 
-def judge(
+def evaluate(
     scenario: Scenario,
     samples: Sequence[Sample],
     runs: Sequence[RealRun],
     failures: Mapping[RealColumn, str] | None = None,
 ) -> Validation:
-    """Judge real runs against simulated ones. Nothing is run.
+    """Compare existing real runs with existing simulated runs, and return the validation result.
 
     Args:
-        scenario: the result of `simulated_scenario`.
+        scenario: the result of `build_simulated_scenario`.
         samples: its runs, one per seed (`runs.simulate`).
         runs: the real runs (`runs.read_real_run`).
         failures: the columns whose swarm didn't start, with the reason.
     """
-    found = predictions(scenario, samples, runs, failures or {})
-    facts = differences(samples, runs)
+    found = evaluate_predictions(scenario, samples, runs, failures or {})
+    facts = find_differences(samples, runs)
     return Validation(
-        scenario, samples, runs, found, facts, likely_reasons(found, facts, samples, runs)
+        scenario, samples, runs, found, facts, find_likely_reasons(found, facts, samples, runs)
     )
 
 
-def _expectation_json(one: Prediction) -> Json:
-    values = one.simulated.values
+def _expectation_to_json(prediction: Prediction) -> Json:
+    values = prediction.simulated.values
     low, high = min(values, default=None), max(values, default=None)
-    allowed = one.measure.tolerance.widen(min(values), max(values)) if values else None
+    allowed = prediction.measure.tolerance.widen(min(values), max(values)) if values else None
     return {
-        "name": one.name,
+        "name": prediction.name,
         "simulated": {
             "low": low,
             "high": high,
-            **_bounds_json(one.simulated),
-            **_verdict_json(one.simulated),
+            **_bounds_to_json(prediction.simulated),
+            **_verdict_to_json(prediction.simulated),
         },
-        **{column: _cell_json(one.real.get(column, Cell())) for column in REAL_COLUMNS},
-        "predicted": one.predicted,
-        "reason": one.reason,
-        "unit": one.measure.unit,
-        "tolerance": asdict(one.measure.tolerance),
+        **{column: _cell_to_json(prediction.real.get(column, Cell())) for column in REAL_COLUMNS},
+        "predicted": prediction.predicted,
+        "reason": prediction.reason,
+        "unit": prediction.measure.unit,
+        "tolerance": asdict(prediction.measure.tolerance),
         "allowed": None if allowed is None else [max(allowed[0], 0.0), allowed[1]],
     }
 
 
-def _bounds_json(cell: Cell) -> Json:
+def _bounds_to_json(cell: Cell) -> Json:
     return {"lower_bounds": cell.lower_bounds} if cell.lower_bounds else {}
 
 
-def _cell_json(cell: Cell) -> Json:
-    judged = {"predicted": cell.predicted, "reason": cell.reason}
-    return {"measured": cell.values, **_bounds_json(cell), **_verdict_json(cell), **judged}
+def _cell_to_json(cell: Cell) -> Json:
+    evaluation = {"predicted": cell.predicted, "reason": cell.reason}
+    return {
+        "measured": cell.values,
+        **_bounds_to_json(cell),
+        **_verdict_to_json(cell),
+        **evaluation,
+    }
 
 
-def _verdict_json(cell: Cell) -> Json:
+def _verdict_to_json(cell: Cell) -> Json:
     return {"verdict": cell.verdict, "verdicts": dict(cell.verdicts)}

@@ -1,9 +1,9 @@
-"""Lays out which service calls which, and finds the edge that is broken at each moment.
+"""Lays out the call graph of the services, and finds the edges at which requests fail over time.
 
-Clients are in the first column, and a service is to the right of all that call it. An edge that
-passes a column has a row of its own there, so that it crosses no box.
+Clients are in the first column, and a service is to the right of all its callers. An edge that
+passes through a column gets its own row there, so that it crosses no box.
 
-Not here: inferring calls (`scenario/inference.py`), drawing them (`page.js`).
+Calls are inferred in `scenario/inference.py` and drawn in `page.js`.
 """
 
 from __future__ import annotations
@@ -14,24 +14,24 @@ from itertools import pairwise
 from statistics import mean
 from typing import Literal, NamedTuple, TypeAlias
 
-from simswarm.report.viewer.tracks import Track, milliseconds
-from simswarm.scenario.inference import flow_targets, infer, path_between
+from simswarm.report.viewer.tracks import Track, to_milliseconds
+from simswarm.scenario.inference import find_flow_targets, find_shortest_path, infer_applications
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 
 
 class Box(NamedTuple):
-    """A service, or the clients of a flow."""
+    """A vertex of the call graph: a service, or the clients of a traffic flow."""
 
     name: str
     is_flow: bool = False
 
 
 class Edge(NamedTuple):
-    """Requests from one box to another."""
+    """An edge of the call graph: requests from a caller to a service."""
 
     caller: Box
     callee: Box
@@ -39,8 +39,8 @@ class Edge(NamedTuple):
     inferred: bool = False
 
 
-class Break(NamedTuple):
-    """The edge at which a flow's requests fail."""
+class FailingEdge(NamedTuple):
+    """An edge of the call graph on which the requests of a traffic flow fail, with the cause."""
 
     caller: Box
     callee: Box
@@ -49,24 +49,28 @@ class Break(NamedTuple):
 
 
 Slot: TypeAlias = Box | tuple[int, int]
-"""A row of a column: a box, or the number of an edge that passes, with that column."""
+"""A position in a column of the graph layout, taken by a box or by an edge that crosses the column.
+"""
 
 
-def call_graph(scenario: Scenario, records: Iterable[TraceRecord]) -> dict[str, object] | None:
-    """Return the data from which a page draws the calls; None if there are none.
+def build_call_graph(
+    scenario: Scenario, records: Iterable[TraceRecord]
+) -> dict[str, object] | None:
+    """Return the data from which the page draws the call graph, or None if there are no calls.
 
-    A place is a column and a row; rows are centred on 0. Edges name boxes by their positions, and
-    have the places that they pass. `breaks` has a track for each broken edge of each outage.
+    A place is a column and a row; rows are centred on 0. Edges refer to boxes by index, and list
+    the places that they pass through. `breaks` has a track for each broken edge of each outage.
     """
-    tracks = _breaks(records)
+    tracks = _find_failing_edges(records)
     known: dict[tuple[Box, Box], Edge] = {}
-    seen = [Edge(one.caller, one.callee) for track in tracks for _, one in track if one]
-    for edge in (*_edges(scenario), *seen):
+    failures = [failure for track in tracks for _, failure in track if failure]
+    observed = [Edge(failure.caller, failure.callee) for failure in failures]
+    for edge in (*_infer_call_edges(scenario), *observed):
         known.setdefault((edge.caller, edge.callee), edge)
     if not known:
         return None
     edges, numbers = list(known.values()), {pair: number for number, pair in enumerate(known)}
-    columns = _columns(edges)
+    columns = _assign_columns(edges)
     paths: list[list[Slot]] = [
         [
             edge.caller,
@@ -75,7 +79,13 @@ def call_graph(scenario: Scenario, records: Iterable[TraceRecord]) -> dict[str, 
         ]
         for number, edge in enumerate(edges)
     ]
-    places, boxes = _places(paths, columns), list(columns)
+    places, boxes = _assign_grid_positions(paths, columns), list(columns)
+
+    def serialize(failure: FailingEdge | None) -> list[object] | None:
+        if failure is None:
+            return None
+        return [numbers[failure.caller, failure.callee], failure.flow, failure.cause]
+
     return {
         "boxes": [box._asdict() | {"place": places[box]} for box in boxes],
         "edges": [
@@ -84,55 +94,59 @@ def call_graph(scenario: Scenario, records: Iterable[TraceRecord]) -> dict[str, 
             | {"passes": [places[slot] for slot in path[1:-1]]}
             for edge, path in zip(edges, paths, strict=True)
         ],
-        "breaks": [
-            [
-                [t, one and [numbers[one.caller, one.callee], one.flow, one.cause]]
-                for t, one in track
-            ]
-            for track in tracks
-        ],
+        "breaks": [[[t, serialize(failure)] for t, failure in track] for track in tracks],
     }
 
 
-def _edges(scenario: Scenario) -> Iterator[Edge]:
-    """Yield the edges of flows and proxies, then calls, then what services need."""
+def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
+    """Yield the call graph's edges from a scenario's traffic, proxies, calls and dependencies."""
     if not (scenario.traffic or scenario.applications):
         return
-    inferred, services = infer(scenario), Services(scenario)
-    names = flow_names(scenario.traffic)
-    for name, written, flow in zip(names, scenario.traffic, inferred.flows, strict=True):
+    inferred, services = infer_applications(scenario), Services(scenario)
+    names = list_flow_names(scenario.traffic)
+    for name, declared_flow, flow in zip(names, scenario.traffic, inferred.flows, strict=True):
         caller = Box(name, is_flow=True)
-        is_inferred = flow.through is not None and written.through is None
+        is_inferred = flow.through is not None and declared_flow.through is None
         if flow.through is not None:
             yield Edge(caller, Box(flow.through), inferred=is_inferred)
             caller = Box(flow.through)
-        for target in flow_targets(flow, services):
+        for target in find_flow_targets(flow, services):
             yield Edge(caller, Box(target.name), inferred=is_inferred)
-    guessed = {guess.key for guess in inferred.guesses}
+    assumed = {assumption.key for assumption in inferred.assumptions}
     for name, application in inferred.applications.items():
-        is_inferred = f"applications.{name}.calls" in guessed
+        is_inferred = f"applications.{name}.calls" in assumed
         for call in application.calls or ():
-            for callee in (one for host in call.names for one in services.meant(host)):
+            for callee in (
+                service
+                for host in call.names
+                for service in services.find_preferring_exact_name(host)
+            ):
                 kind: Literal["optional", "call"] = "optional" if call.optional else "call"
                 yield Edge(Box(name), Box(callee.name), kind, is_inferred)
     for name, application in inferred.applications.items():
         for needed in application.needs:
-            yield from (Edge(Box(name), Box(one.name), "needs") for one in services.meant(needed))
+            yield from (
+                Edge(Box(name), Box(dependency.name), "needs")
+                for dependency in services.find_preferring_exact_name(needed)
+            )
 
 
-def _breaks(records: Iterable[TraceRecord]) -> list[Track[Break]]:
-    """Return a track for each edge at which requests failed in an outage."""
-    tracks: list[Track[Break]] = []
-    broken: defaultdict[str, dict[tuple[Box, Box], Track[Break]]] = defaultdict(dict)
+def _find_failing_edges(records: Iterable[TraceRecord]) -> list[Track[FailingEdge]]:
+    """Return the failure history of each edge at which requests failed in an outage."""
+    tracks: list[Track[FailingEdge]] = []
+    broken: defaultdict[str, dict[tuple[Box, Box], Track[FailingEdge]]] = defaultdict(dict)
     last_failed: dict[tuple[str, Box, Box], int] = {}
 
     def end_outage(flow: str, end: int | None) -> None:
-        """End each edge with its last failure, but the one that failed last with the outage."""
+        """Record the recovery time of each edge that failed during a flow's outage.
+
+        The edge that failed last recovers at `end`. Every other edge recovers at its last failure.
+        """
         edges = broken.pop(flow, {})
         ends = {edge: last_failed.get((flow, *edge), 0) for edge in edges}
         for edge, track in edges.items():
             until = end if ends[edge] == max(ends.values()) else ends[edge]
-            if until is not None:  # even a single failure has a moment at which it is shown
+            if until is not None:  # show even a single failure for at least 1 ms
                 track.append((max(until, track[0][0] + 1), None))
 
     for record in records:
@@ -143,14 +157,14 @@ def _breaks(records: Iterable[TraceRecord]) -> list[Track[Break]]:
         caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
         callee = Box(record.get("callee") or service)
         if record.kind == "request.failed":
-            sent = milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
+            sent = to_milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
             key = flow, caller, callee
             last_failed[key] = max(sent, last_failed.get(key, sent))
             continue
-        since = milliseconds(record.t - round((record.get("age") or 0) * SECOND))
+        since = to_milliseconds(record.t - round((record.get("age") or 0) * SECOND))
         if record.get("state") == "failing":
             cause = record.get("cause") or record.get("message")
-            tracks.append([(since, Break(caller, callee, flow, cause))])
+            tracks.append([(since, FailingEdge(caller, callee, flow, cause))])
             broken[flow][caller, callee] = tracks[-1]
         else:
             end_outage(flow, since)
@@ -159,37 +173,44 @@ def _breaks(records: Iterable[TraceRecord]) -> list[Track[Break]]:
     return tracks
 
 
-def _columns(edges: Sequence[Edge]) -> dict[Box, int]:
-    """Return the column of each box. An edge that would close a circle leads back."""
+def _assign_columns(edges: Sequence[Edge]) -> dict[Box, int]:
+    """Return the column of each box. Edges that would form a cycle are ignored."""
     columns = {box: 0 for edge in edges for box in (edge.caller, edge.callee)}
     names = {box: str(number) for number, box in enumerate(columns)}
     graph: dict[str, list[str]] = {}
     forward = []
     for edge in edges:
-        if not path_between(graph, names[edge.callee], names[edge.caller]):
+        if not find_shortest_path(graph, names[edge.callee], names[edge.caller]):
             graph.setdefault(names[edge.caller], []).append(names[edge.callee])
             forward.append(edge)
-    while too_near := [one for one in forward if columns[one.callee] <= columns[one.caller]]:
+    while too_near := [edge for edge in forward if columns[edge.callee] <= columns[edge.caller]]:
         for edge in too_near:
             columns[edge.callee] = max(columns[edge.callee], columns[edge.caller] + 1)
     return columns
 
 
-def _places(paths: Sequence[list[Slot]], columns: dict[Box, int]) -> dict[Slot, tuple[int, float]]:
-    """Return the column and row of each slot: near those that lead to it, so few edges cross."""
+def _assign_grid_positions(
+    paths: Sequence[list[Slot]], columns: dict[Box, int]
+) -> dict[Slot, tuple[int, float]]:
+    """Return the (column, row) position of each slot in the call graph's layout.
+
+    A slot is placed near its predecessors, to reduce edge crossings.
+    """
     sources: dict[Slot, list[Slot]] = {slot: [] for path in paths for slot in path}
     for path in paths:
         for source, slot in pairwise(path):
             sources[slot].append(source)
     places: dict[Slot, tuple[int, float]] = {}
 
-    def wanted_row(slot: Slot) -> float:
+    def compute_preferred_row(slot: Slot) -> float:
         return mean([places[source][1] for source in sources[slot] if source in places] or [0])
 
     for column in range(max(columns.values()) + 1):
         here = [
-            one for one in sources if (columns[one] if isinstance(one, Box) else one[1]) == column
+            slot
+            for slot in sources
+            if (columns[slot] if isinstance(slot, Box) else slot[1]) == column
         ]
-        for row, slot in enumerate(sorted(here, key=wanted_row)):
+        for row, slot in enumerate(sorted(here, key=compute_preferred_row)):
             places[slot] = column, row - (len(here) - 1) / 2
     return places

@@ -1,66 +1,74 @@
-"""Follows the network faults of a trace, to say for each node which others it can't reach."""
+"""Tracks the network faults in a trace, to show which peers each node can't reach."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from simswarm.report.story import WHOLE, only_words
+from simswarm.report.story import MILLION, describe_affected_traffic
 from simswarm.swarm.base.trace import TraceRecord
 
 MAX_NAMES = 5
-"""More peers than this are counted instead of named."""
+"""The maximum number of peers to list by name. Longer lists are replaced by a count."""
 
 
-class _Fault(NamedTuple):
+class _LinkFault(NamedTuple):
     effect: str
     scope: str
     peers: dict[str, frozenset[str]]
-    """The targets of each node's faulty links."""
+    """Maps each node to the peers that it reaches over a faulty link."""
 
 
 class FaultyLinks:
-    """The network faults that are in force."""
+    """The currently active network faults."""
 
     def __init__(self) -> None:
-        self._faults: dict[int, _Fault] = {}
-        self._no_route = _Fault("can't reach", "", {})
+        self._faults: dict[int, _LinkFault] = {}
+        self._no_route = _LinkFault("can't reach", "", {})
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a `network.partition`, `network.link`, `network.heal` or `network.routes`."""
         if record.kind == "network.routes":
-            self._no_route = self._no_route._replace(peers=_other_groups(record.get("groups")))
+            self._no_route = self._no_route._replace(
+                peers=_map_nodes_to_other_groups(record.get("groups"))
+            )
             return
         if record.kind == "network.heal":
-            self._heal(record)
+            self._remove_healed_faults(record)
             return
         effect = "can't reach"
         if record.kind == "network.partition":
-            peers = _other_groups(record.get("groups"))
+            peers = _map_nodes_to_other_groups(record.get("groups"))
         else:
             sources, targets = frozenset(record.get("sources")), frozenset(record.get("targets"))
             peers = dict.fromkeys(sources, targets)
             if not record.get("oneway"):
                 peers |= {name: sources.union(peers.get(name, ())) for name in targets}
-            if (record.get("loss") or 0) < WHOLE:
+            if (record.get("loss") or 0) < MILLION:
                 effect = "bad links to"
-        self._faults[record.get("fault")] = _Fault(effect, only_words(record), peers)
+        self._faults[record.get("fault")] = _LinkFault(
+            effect, describe_affected_traffic(record), peers
+        )
 
     def describe(self, node: str) -> str:
-        """Return a text such as `can't reach m2, m3`; empty if the node's links are sound."""
+        """Return a description such as `can't reach m2, m3`; empty if no link is faulty."""
         affected: dict[tuple[str, str], set[str]] = {}
         for effect, scope, peers in (*self._faults.values(), self._no_route):
             if others := peers.get(node, frozenset()) - {node}:
                 affected.setdefault((effect, scope), set()).update(others)
         return "; ".join(
-            f"{effect} {_names(others)}{scope}" for (effect, scope), others in affected.items()
+            f"{effect} {_format_names(others)}{scope}"
+            for (effect, scope), others in affected.items()
         )
 
-    def _heal(self, record: TraceRecord) -> None:
+    def _remove_healed_faults(self, record: TraceRecord) -> None:
         if record.get("fault") is not None:
             self._faults.pop(record.get("fault"), None)
             return
-        healed, across = frozenset(record.get("targets")), _other_groups(record.get("groups", ()))
+        healed, across = (
+            frozenset(record.get("targets")),
+            _map_nodes_to_other_groups(record.get("groups", ())),
+        )
         for fault in self._faults.values():
             for name, others in list(fault.peers.items()):
                 if across:
@@ -71,15 +79,15 @@ class FaultyLinks:
                     fault.peers[name] = others - healed
 
 
-def _other_groups(groups: Sequence[str]) -> dict[str, frozenset[str]]:
-    """Return for each node the nodes of the other groups; a group is a text such as `m1,w1`."""
+def _map_nodes_to_other_groups(groups: Sequence[str]) -> dict[str, frozenset[str]]:
+    """Map each node to the nodes in all other groups. A group is a string such as `m1,w1`."""
     sides = [frozenset(filter(None, group.split(","))) for group in groups]
-    everybody = frozenset().union(*sides)
+    all_nodes = frozenset().union(*sides)
     peers: dict[str, frozenset[str]] = {}
     for side in sides:
-        peers |= dict.fromkeys(side, everybody - side)
+        peers |= dict.fromkeys(side, all_nodes - side)
     return peers
 
 
-def _names(nodes: set[str]) -> str:
+def _format_names(nodes: set[str]) -> str:
     return ", ".join(sorted(nodes)) if len(nodes) <= MAX_NAMES else f"{len(nodes)} nodes"

@@ -1,7 +1,8 @@
-"""Tells in words what the nodes did in a failing run.
+"""Summarises the protocol steps of a failing run as text.
 
-A run has hundreds of steps. The text keeps faults, changes of role and term, the steps that concern
-the entry or the values which the violation names, and the last steps. The page has all of them.
+A run has hundreds of steps. The summary keeps faults, changes of role and term, the steps that
+involve the log entry or values named in the violation, and the last steps. The HTML page shows the
+other steps too.
 """
 
 from __future__ import annotations
@@ -11,68 +12,72 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 
-from simswarm.report.viewer.steps import DOWN, NodeState, Step, state_changes
+from simswarm.report.viewer.steps import DOWN, NodeState, Step, describe_state_changes
 
-MILESTONES = 21
-"""Maximum number of faults and changes of role or term."""
-RELATED = 12
-"""Maximum number of steps that concern what the violation names."""
+MAX_MILESTONES = 21
+"""The maximum number of faults, role changes and term changes to list in a run's summary."""
+MAX_RELATED = 12
+"""Maximum number of steps that involve the log entry or values named in the violation."""
 LAST = 8
-WIDTH = 300
-"""Characters after which a line is cut."""
+MAX_WIDTH = 300
+"""Maximum line length; longer lines are truncated."""
 _INDENT = " " * 18
 
 
 @dataclass(frozen=True)
 class Transcript:
-    """The steps of one run."""
+    """The recorded protocol steps of one run, from which a text summary is generated."""
 
     steps: Sequence[Step] = ()
     final: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """For each member that is up in the end, lines about its timers and variables."""
+    """Maps each member that is still running at the end to a description of its final state."""
     highlights: Sequence[int] = ()
-    """The positions of steps that the text must not leave out."""
+    """The indexes of the steps that the summary must include."""
     violating_step: int | None = None
-    """The position of the step that shows the violation, if the run went on after it."""
+    """The index of the step that shows the violation, if the run continued after it."""
 
 
 def narrate(transcript: Transcript, violation: str) -> Iterator[str]:
-    """Yield the lines that tell a run; `violation` is the message of the violated invariant."""
-    for line in (*_step_lines(transcript, violation), "in the end", *_final_lines(transcript)):
-        yield line if len(line) <= WIDTH else line[: WIDTH - 1] + "…"
+    """Yield the lines of a run's summary. `violation` is the violated invariant's message."""
+    for line in (
+        *_format_steps(transcript, violation),
+        "in the end",
+        *_format_final_states(transcript),
+    ):
+        yield line if len(line) <= MAX_WIDTH else line[: MAX_WIDTH - 1] + "…"
 
 
-def _step_lines(transcript: Transcript, violation: str) -> Iterator[str]:
+def _format_steps(transcript: Transcript, violation: str) -> Iterator[str]:
     steps = transcript.steps
-    changes = state_changes(steps)
+    changes = describe_state_changes(steps)
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
     end = len(steps) if transcript.violating_step is None else transcript.violating_step + 1
-    for number in sorted({*_choose(steps[:end], violation), *transcript.highlights}):
+    for number in sorted({*_select_steps(steps[:end], violation), *transcript.highlights}):
         step, skipped, shown = steps[number], number - shown - 1, number
         if skipped:
-            yield f"{'…':>10} {skipped} step{'s' * (skipped > 1)}"
+            yield f"{'…':>10} {skipped} {'step' if skipped == 1 else 'steps'}"
         head = f"{step.t / 1e9:9.3f}s  {'!' if step.fault else step.node:<4}"
         if step.received in senders:
             sender = senders[step.received]
             again = "" if first_receipts[step.received] is step else ", a duplicate"
             head += f"from {sender.node} (sent {sender.t / 1e9:.3f}s{again}): "
-        text, *answers = re.split(r"; (?=answers )", step.text)
+        text, *responses = re.split(r"; (?=answers )", step.text)
         yield head + text
         if changes[number]:
             yield f"{_INDENT}=> {changes[number]}"
         if step.details and step.t:
             yield _INDENT + "; ".join(step.details)
-        yield from (_INDENT + answer for answer in answers[:LAST])
+        yield from (_INDENT + response for response in responses[:LAST])
         for text, group in groupby(step.sent[:LAST], lambda sent: sent.text):
             yield f"{_INDENT}to {', '.join(sent.target for sent in group)}: {text}"
     if later := len(steps) - 1 - shown:
-        yield f"{'…':>10} {later} more step{'s' * (later > 1)}"
+        yield f"{'…':>10} {later} more {'step' if later == 1 else 'steps'}"
 
 
-def _choose(steps: Sequence[Step], violation: str) -> list[int]:
-    """Return the positions of the steps to tell."""
+def _select_steps(steps: Sequence[Step], violation: str) -> list[int]:
+    """Return the indexes of the steps to include in the summary."""
     entry = re.search(r"entry (\d{1,15})", violation)
     values = re.findall(r"'[^']+'", violation)
     states: dict[str, NodeState] = {}
@@ -80,35 +85,43 @@ def _choose(steps: Sequence[Step], violation: str) -> list[int]:
     for number, step in enumerate(steps):
         before = states.get(step.node, NodeState(DOWN))
         after = states[step.node] = step.state or before
-        if step.fault or (step.t and _is_milestone(before, after)):
+        if step.fault or (step.t and _is_milestone_step(before, after)):
             milestones.append(number)
         if any(value in step.text for value in values) or (
-            entry and _entry_in(before, int(entry[1])) != _entry_in(after, int(entry[1]))
+            entry
+            and _get_log_entry_status(before, int(entry[1]))
+            != _get_log_entry_status(after, int(entry[1]))
         ):
             related.append(number)
         if step.sent or step.state or step.notable or step.received is not None:
             active.append(number)
     last = range(len(steps))[-1:]
     return sorted(
-        {*_ends(milestones, MILESTONES), *_ends(related, RELATED), *active[-LAST:], *last}
+        {
+            *_take_head_and_tail(milestones, MAX_MILESTONES),
+            *_take_head_and_tail(related, MAX_RELATED),
+            *active[-LAST:],
+            *last,
+        }
     )
 
 
-def _is_milestone(before: NodeState, after: NodeState) -> bool:
+def _is_milestone_step(before: NodeState, after: NodeState) -> bool:
     deletes = before.compacted == after.compacted and after.log[: len(before.log)] != before.log
     return deletes or (before.role, before.term) != (after.role, after.term)
 
 
-def _entry_in(state: NodeState, index: int) -> tuple[bool, bool]:
+def _get_log_entry_status(state: NodeState, index: int) -> tuple[bool, bool]:
+    """Return whether the log reaches `index`, and whether that index is committed."""
     return state.last_index >= index, state.commit >= index
 
 
-def _ends(numbers: list[int], limit: int) -> list[int]:
+def _take_head_and_tail(numbers: list[int], limit: int) -> list[int]:
     """Return at most `limit` numbers, from the beginning and from the end."""
     return numbers[: limit - limit // 3] + numbers[-(limit // 3) :]
 
 
-def _final_lines(transcript: Transcript) -> Iterator[str]:
+def _format_final_states(transcript: Transcript) -> Iterator[str]:
     states = {step.node: step.state for step in transcript.steps if step.state}
     for name in sorted({*states, *transcript.final}):
         state = states.get(name, NodeState(DOWN))
@@ -116,11 +129,12 @@ def _final_lines(transcript: Transcript) -> Iterator[str]:
             yield f"  {name}  {'up' if name in transcript.final else 'down'}"
         else:
             commit = f"committed up to {state.commit}"
-            yield f"  {name}  {state.role} in term {state.term}, {commit}, log: {_log(state)}"
+            log = _format_log(state)
+            yield f"  {name}  {state.role} in term {state.term}, {commit}, log: {log}"
         yield from (f"        {line}" for line in transcript.final.get(name, ()))
 
 
-def _log(state: NodeState) -> str:
+def _format_log(state: NodeState) -> str:
     last = state.compacted
     parts = [f"a snapshot up to {last}"] if last else []
     for term, entries in groupby(state.log):

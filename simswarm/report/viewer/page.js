@@ -5,10 +5,10 @@
 const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
 const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
 const ROOMY_CARDS = 8; // with more nodes, the cards are smaller
-const MAX_NEWS = 3; // lines of the story in the sentence about one moment
-const MAX_CHIPS = 160; // tasks that all cards name together; a selected node gets as many alone
+const MAX_NEWS = 3; // story lines in the summary of the selected time
+const MAX_CHIPS = 160; // task labels on all cards together, or on the card of a selected node
 const MAX_SYMBOLS = 12; // more tasks than this on a tile are counted
-const MAX_WAITING = 8; // tasks that are named for one reason to wait
+const MAX_WAITING = 8; // waiting tasks that are listed per reason
 const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
 const NEAR_ROWS = 10;
 const LOG_ENTRIES = 12; // entries in one line of a log
@@ -120,7 +120,7 @@ function setAddress(hash) {
   try {
     history.replaceState(null, "", hash);
   } catch {
-    // A page in a notebook's frame has no address.
+    // A page in a notebook's frame has no URL.
   }
 }
 
@@ -129,12 +129,12 @@ function setAddress(hash) {
 const STATUSES = {
   running: "running",
   starting: "starting",
-  stopping: "runs, to be stopped",
+  stopping: "running, to be stopped",
   gone: "believed to run, but gone",
-  abandoned: "gone and given up",
+  abandoned: "gone, marked for shutdown",
 };
 const SYMBOLS = { running: "■", newer: "▲", starting: "□", stopping: "↓", gone: "×", abandoned: "·" };
-const EDGES = { call: "calls", inferred: "inferred, a guess", optional: "optional", needs: "needs" };
+const EDGES = { call: "calls", inferred: "inferred (assumed)", optional: "optional", needs: "needs" };
 const taskSymbol = ({ status, version }) => SYMBOLS[status === "running" && version?.newer ? "newer" : status];
 const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
 const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
@@ -357,13 +357,13 @@ function imageVersions(tasks) {
 function situation(nodes, tasks) {
   const leaders = nodes.filter((node) => node.role === "leader").sort((a, b) => b.term - a.term);
   const claims = leaders.map(({ name, term, outage }, rank) =>
-    `${name} ${rank ? "still thinks that it leads" : "leads"} term ${term}${outage && `, but is ${outage}`}`);
+    `${name} ${rank ? "still claims to lead" : "leads"} term ${term}${outage && `, but is ${outage}`}`);
   const counts = groupBy(tasks, (task) => task.status);
   const words = { starting: "starting", waiting: "waiting", stopping: "to be stopped", gone: "believed to run but gone" };
   const others = Object.keys(words).filter((status) => counts.has(status))
     .map((status) => `, ${counts.get(status).length} ${words[status]}`);
   const running = plural(counts.get("running")?.length ?? 0, "task");
-  return `${claims.join("; ") || "Nobody leads"}. ${running} running${others.join("")}.`;
+  return `${claims.join("; ") || "No leader"}. ${running} running${others.join("")}.`;
 }
 
 const failed = (failures) => failures.reduce((sum, [, , count]) => sum + count, 0);
@@ -379,7 +379,7 @@ function requestsSoFar({ flows, failures }, now) {
   });
 }
 
-/** Which service calls which, with the edges at which requests fail (data from calls.py). */
+/** The call graph of the services, with the edges at which requests fail (data from calls.py). */
 class CallGraph {
   constructor({ boxes, edges, breaks }, hues, label) {
     Object.assign(this, { boxes, edges, breaks });
@@ -505,7 +505,7 @@ class SwarmPage {
       [".", "+1 s", () => seek(this.now + 1000)],
       ["Home", "Start", () => seek(0)],
       ["End", "End", () => seek(end)],
-      ["h", "Hide what comes", () => this.seek(this.now, !this.predict)],
+      ["h", "Hide later events", () => this.seek(this.now, !this.predict)],
       parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
     ]);
     this.scrubber = html("input", {
@@ -550,7 +550,7 @@ class SwarmPage {
     for (const view of this.views) view.show(now, predict);
   }
 
-  /** Show a moment, and put it in the address. */
+  /** Show the state at a point in time, and store that time in the URL. */
   seek(t, predict = this.predict) {
     this.show(t, predict);
     setAddress(`#t=${this.now / 1000}${predict ? "&predict" : ""}`);
@@ -625,7 +625,7 @@ class ProtocolPage {
     this.seek(position + this.first);
   }
 
-  /** Select a step if it is on this page, and put it in the address. */
+  /** Select a step if it is on this page, and store it in the URL. */
   seek(number) {
     const step = this.steps[number - this.first];
     if (!step) return;

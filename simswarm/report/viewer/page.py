@@ -1,4 +1,4 @@
-"""Puts heading, data, script and style together as one HTML file.
+"""Assembles the viewer's heading, data, script and stylesheet into a single HTML file.
 
 Invariants:
     I1. Text from a run is never markup: it is escaped here, and the script creates only text nodes.
@@ -17,12 +17,12 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 
-from simswarm.files.userfiles import refuse_inputs, write_file
-from simswarm.scenario.guesses import guess_lines
+from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
+from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
 
-_FOLDER = Path(__file__).parent
+_ASSET_DIRECTORY = Path(__file__).parent
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class Check:
 
 @dataclass(frozen=True)
 class Heading:
-    """The top of a page. Empty fields are left out."""
+    """The header of a page. Empty fields are omitted."""
 
     name: str
     title: str = ""
@@ -52,25 +52,25 @@ class Heading:
     checks: Sequence[Check] = ()
     notes: Sequence[str] = ()
     code: str = ""
-    """A Python test that repeats the run, where no command does."""
-    guesses: Sequence[str] = ()
-    """As in a result's `guessed_inputs`."""
+    """A Python test that reproduces the run, for runs that no command can reproduce."""
+    assumptions: Sequence[str] = ()
+    """The model's assumptions, in the format of a result's `assumptions`."""
     input_files: Sequence[Path] = ()
-    """The files that the run was made from. They aren't shown."""
+    """The run's input files, such as its scenario. They are not displayed on the page."""
 
 
 @dataclass(frozen=True, repr=False)
 class Page:
-    """A complete HTML document. A notebook shows it in the cell."""
+    """A self-contained HTML page, which can be saved to a file or displayed in a notebook."""
 
     html: str
     input_files: Sequence[Path] = ()
-    """The files that the page was made from, which `save` refuses to overwrite."""
+    """The source files of the page's data. `save` refuses to overwrite them."""
 
     def save(self, path: str | Path) -> Path:
         """Write the page to a file, and return its path."""
         path = Path(path)
-        refuse_inputs(path, inputs=self.input_files)
+        refuse_overwriting_inputs(path, inputs=self.input_files)
         write_file(path, self.html.encode(errors="replace"))
         return path
 
@@ -88,14 +88,23 @@ class Page:
 def make_page(
     headings: Sequence[Heading], data: Mapping[str, object], plain: Iterable[str]
 ) -> Page:
-    """Return a page. `data` is for the script; `plain` lines are shown where scripts are off."""
-    script, style, policy = _read("page.js"), _read("page.css"), content_policy()
+    """Build the viewer's HTML page.
+
+    `data` is embedded for the page's JavaScript. The `plain` lines are shown if JavaScript is
+    disabled.
+    """
+    script, style, policy = (
+        _read_asset("page.js"),
+        _read_asset("page.css"),
+        build_content_security_policy(),
+    )
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)
-    html = f"""{html_head(title, policy, style)}
+    fallback = _render_list(map(escape_html, plain))
+    html = f"""{render_html_head(title, policy, style)}
 <body>
-<header>{"".join(map(_heading, headings))}</header>
-<noscript><p>Allow scripts to move through this run.</p>{_items(map(html_text, plain))}</noscript>
+<header>{"".join(map(_render_heading, headings))}</header>
+<noscript><p>Enable JavaScript to explore this run.</p>{fallback}</noscript>
 <svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
  markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
 <path d="M0 0L8 4L0 8z"/></marker></svg>
@@ -107,7 +116,7 @@ def make_page(
     return Page(html, [file for heading in headings for file in heading.input_files])
 
 
-def html_head(title: str, policy: str, style: str) -> str:
+def render_html_head(title: str, policy: str, style: str) -> str:
     """Return the beginning of a page, up to the end of its head."""
     return f"""<!doctype html>
 <html lang="en">
@@ -115,48 +124,50 @@ def html_head(title: str, policy: str, style: str) -> str:
 <meta charset="utf-8">
 <meta http-equiv="Content-Security-Policy" content="{policy}">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{html_text(title)} · simswarm</title>
+<title>{escape_html(title)} · simswarm</title>
 <style>{style}</style>
 </head>"""
 
 
-def content_policy(script: str = "", style: str = "") -> str:
-    """Return a policy that allows the viewer's script and style, and those of a page around it."""
-    scripts = " ".join(map(_hash, filter(None, (_read("page.js"), script))))
-    styles = " ".join(map(_hash, filter(None, (_read("page.css"), style))))
+def build_content_security_policy(script: str = "", style: str = "") -> str:
+    """Return a content security policy for the viewer, plus an optional extra script and style."""
+    scripts = " ".join(map(_compute_csp_hash, filter(None, (_read_asset("page.js"), script))))
+    styles = " ".join(map(_compute_csp_hash, filter(None, (_read_asset("page.css"), style))))
     return (
         f"default-src 'none'; script-src {scripts}; style-src {styles}; "
         "base-uri 'none'; form-action 'none'"
     )
 
 
-def _read(name: str) -> str:
-    return (_FOLDER / name).read_text("utf-8")
+def _read_asset(name: str) -> str:
+    return (_ASSET_DIRECTORY / name).read_text("utf-8")
 
 
-def _heading(heading: Heading) -> str:
-    """Return a heading as HTML. Class `answer` marks the parts that predicting hides."""
-    parts = [f"<h1>{html_text(heading.name)} <span>{html_text(heading.title)}</span></h1>"]
-    verdict = f"{_badge(heading.verdict)} {html_text(heading.summary)}"
-    details = [*map(_check, heading.checks), *map(html_text, heading.notes)]
-    if heading.guesses:
-        verdict += f' <span class="guessed">{plural(len(heading.guesses), "guessed input")}</span>'
+def _render_heading(heading: Heading) -> str:
+    """Render a heading as HTML. The class `answer` marks the parts hidden in prediction mode."""
+    parts = [f"<h1>{escape_html(heading.name)} <span>{escape_html(heading.title)}</span></h1>"]
+    verdict = f"{_render_badge(heading.verdict)} {escape_html(heading.summary)}"
+    details = [*map(_render_check, heading.checks), *map(escape_html, heading.notes)]
+    if heading.assumptions:
+        verdict += (
+            f' <span class="assumed">{plural(len(heading.assumptions), "assumed input")}</span>'
+        )
         details += [
-            f'<b class="guessed">guess</b> <code>{html_text(line)}</code>'
-            for line in guess_lines(heading.guesses)
+            f'<b class="assumed">assumed</b> <code>{escape_html(line)}</code>'
+            for line in merge_assumption_lines(heading.assumptions)
         ]
     if details:
         parts.append(
             f'<details class="verdict answer"><summary>{verdict}</summary>'
-            f"{_items(details)}</details>"
+            f"{_render_list(details)}</details>"
         )
     elif verdict.strip():
         parts.append(f'<p class="verdict answer">{verdict}</p>')
     facts = (
-        ("Repeat", "command", html_text(heading.command)),
-        ("Not modelled", "limits", _prose("; ".join(heading.not_modelled))),
-        ("Question", "question", _prose(heading.question)),
-        ("Look for", "answer", _prose(heading.look_for)),
+        ("Repeat", "command", escape_html(heading.command)),
+        ("Not modelled", "limits", _render_prose("; ".join(heading.not_modelled))),
+        ("Question", "question", _render_prose(heading.question)),
+        ("Explanation", "answer", _render_prose(heading.look_for)),
     )
     rows = "".join(
         f'<div class="{kind}"><dt>{label}</dt><dd>{text}</dd></div>'
@@ -166,34 +177,36 @@ def _heading(heading: Heading) -> str:
     if heading.code:
         parts.append(
             '<details class="code"><summary>Repeat this run as a Python test</summary>'
-            f'<pre tabindex="0">{html_text(heading.code)}</pre></details>'
+            f'<pre tabindex="0">{escape_html(heading.code)}</pre></details>'
         )
     return f"<div>{''.join(parts)}<dl>{rows}</dl></div>"
 
 
-def _check(check: Check) -> str:
+def _render_check(check: Check) -> str:
     link = "" if check.at is None else f' <a href="#t={check.at:.9f}">at {check.at:.1f} s</a>'
-    return f"{_badge(check.verdict)} {html_text(check.text)}{link}"
+    return f"{_render_badge(check.verdict)} {escape_html(check.text)}{link}"
 
 
-def _badge(verdict: str) -> str:
+def _render_badge(verdict: str) -> str:
     return (
-        f'<b class="badge {html_text(verdict)}">{html_text(verdict.upper())}</b>' if verdict else ""
+        f'<b class="badge {escape_html(verdict)}">{escape_html(verdict.upper())}</b>'
+        if verdict
+        else ""
     )
 
 
-def _items(items: Iterable[str]) -> str:
+def _render_list(items: Iterable[str]) -> str:
     return f"<ul>{''.join(f'<li>{item}</li>' for item in items)}</ul>"
 
 
-def html_text(text: str) -> str:
-    """Return a text in a form that is never read as markup."""
+def escape_html(text: str) -> str:
+    """Escape a string for HTML, so that it is never interpreted as markup."""
     return escape(printable(text))
 
 
-def _prose(text: str) -> str:
-    return re.sub("`([^`]+)`", r"<code>\1</code>", html_text(text))
+def _render_prose(text: str) -> str:
+    return re.sub("`([^`]+)`", r"<code>\1</code>", escape_html(text))
 
 
-def _hash(source: str) -> str:
+def _compute_csp_hash(source: str) -> str:
     return f"'sha256-{b64encode(sha256(source.encode()).digest()).decode()}'"

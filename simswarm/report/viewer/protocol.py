@@ -1,4 +1,4 @@
-"""The protocol page: a column for each node, a row for each step, an arrow for each message."""
+"""Builds the viewer's protocol page, a sequence diagram of the nodes' steps and messages."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from itertools import groupby
 
 from simswarm.report.viewer.page import Heading, Page, make_page
-from simswarm.report.viewer.steps import NodeState, Step, key_steps, state_changes
+from simswarm.report.viewer.steps import NodeState, Step, describe_state_changes, find_key_steps
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 
 MAX_STEPS = 20_000
-"""A page has at most this many steps, those around the step at which it opens."""
+"""The maximum number of steps on a page, centred on the initially selected step."""
 MAX_DETAILS = 12
 PLAIN_STEPS = 40
-"""Number of steps that are listed where scripts are off."""
+"""The number of steps that are listed if JavaScript is disabled."""
 
 
-def protocol_page(
+def build_protocol_page(
     heading: Heading,
     nodes: Sequence[str],
     steps: Sequence[Step],
@@ -27,7 +27,7 @@ def protocol_page(
     at: Instant | None = None,
     at_step: int | None = None,
 ) -> Page:
-    """Return the page of a run's steps.
+    """Build an HTML page that shows a run's protocol steps as a sequence diagram.
 
     Args:
         heading: The top of the page.
@@ -48,7 +48,9 @@ def protocol_page(
         window = range(bisect_left(times, between[0]), bisect_right(times, between[1]))
         if not window:
             start, end, last = (f"{t / 1e9:g} s" for t in (*between, times[-1]))
-            raise InvalidSpec(f"there is no step between {start} and {end}; the last is at {last}")
+            raise InvalidSpec(
+                f"there is no step between {start} and {end}; the last step is at {last}"
+            )
     opening = window[-1] if heading.verdict == "fail" else window[0]
     if at_step is None and at is not None:
         at_step = bisect_right(times, at) - 1
@@ -56,16 +58,16 @@ def protocol_page(
         opening = min(max(at_step, window[0]), window[-1])
     first = max(window.start, min(opening - MAX_STEPS // 2, window.stop - MAX_STEPS))
     shown = range(first, min(window.stop, first + MAX_STEPS))
-    changes, unfolded = state_changes(steps), key_steps(steps)
+    changes, unfolded = describe_state_changes(steps), find_key_steps(steps)
     initial = {step.node: step.state for step in steps[:first] if step.state}
     data = {
         "page": "protocol",
         "nodes": list(nodes),
-        "initial": [_state(initial[node]) if node in initial else None for node in nodes],
+        "initial": [_serialize_state(initial[node]) if node in initial else None for node in nodes],
         "first": first,
         "opening": opening,
         "omitted": len(window) - len(shown),
-        "steps": _rows(steps, shown, changes, set(unfolded)),
+        "steps": _serialize_steps(steps, shown, changes, set(unfolded)),
     }
     plain = [
         f"{times[number] / 1e9:.4f} s {steps[number].node}: {steps[number].text}. {changes[number]}"
@@ -75,10 +77,10 @@ def protocol_page(
     return make_page([heading], data, plain[-PLAIN_STEPS:])
 
 
-def _rows(
+def _serialize_steps(
     steps: Sequence[Step], shown: range, changes: Sequence[str], unfolded: set[int]
 ) -> list[dict[str, object]]:
-    """Return the steps for the script, without their empty fields."""
+    """Serialize the steps for the page's script, omitting empty fields."""
     senders = {sent.id: number for number, step in enumerate(steps) for sent in step.sent}
     receivers: dict[int | None, int] = {}
     for number, step in enumerate(steps):
@@ -88,7 +90,7 @@ def _rows(
         step, change = steps[number], changes[number]
         optional: dict[str, object] = {
             "change": change,
-            "state": step.state and (change or step.fault) and _state(step.state),
+            "state": step.state and (change or step.fault) and _serialize_state(step.state),
             "fault": step.fault,
             "details": step.details[:MAX_DETAILS],
             "key": number in unfolded,
@@ -105,7 +107,7 @@ def _rows(
     return rows
 
 
-def _state(state: NodeState) -> dict[str, object]:
+def _serialize_state(state: NodeState) -> dict[str, object]:
     return {
         "role": state.role,
         "term": state.term,

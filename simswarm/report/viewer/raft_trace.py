@@ -10,12 +10,12 @@ from bisect import insort
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from simswarm.report.story import SENTENCES, crash_words, one_line
+from simswarm.report.story import SENTENCES, describe_crash, truncate_to_one_line
 from simswarm.report.viewer.page import Page
-from simswarm.report.viewer.protocol import protocol_page
+from simswarm.report.viewer.protocol import build_protocol_page
 from simswarm.report.viewer.recording import Recording
-from simswarm.report.viewer.steps import DOWN, NodeState, Sent, Step
-from simswarm.report.viewer.tracks import natural_order
+from simswarm.report.viewer.steps import DOWN, NodeState, SentMessage, Step
+from simswarm.report.viewer.tracks import natural_sort_key
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -27,37 +27,39 @@ _INPUTS = {
     "Call": "handles a client's request",
 }
 _VOTES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply")
-"""Messages that are never folded: a refused vote changes nothing, and explains much."""
+"""The vote message types. They are always shown, even if they change no state."""
 
 
-def raft_page(
+def build_raft_page(
     run: Recording, *, between: tuple[Instant, Instant] | None = None, at: Instant | None = None
 ) -> Page:
-    """Return the protocol page of a run's managers; it opens at `at` or at the first failure.
+    """Build an HTML page with a sequence diagram of the managers' Raft messages.
+
+    The page opens at time `at`, or at the run's first failure if `at` is None.
 
     Raises:
-        InvalidSpec: the trace isn't full, or there is no step in the window.
+        InvalidSpec: The run has no full trace of Raft, or there is no step in the window.
     """
     if not run.has_raft_steps:
-        hint = "it needs a manager, and set={'x-trace': 'full'}"
-        raise InvalidSpec(f"the trace of this run has no steps of Raft: {hint}")
-    steps = raft_steps(run.records)
-    nodes = sorted({step.node for step in steps if step.node}, key=natural_order)
+        hint = "rerun with at least one manager and set={'x-trace': 'full'}"
+        raise InvalidSpec(f"the trace of this run contains no Raft steps: {hint}")
+    steps = extract_raft_steps(run.records)
+    nodes = sorted({step.node for step in steps if step.node}, key=natural_sort_key)
     heading, failure = run.heading(), run.first_failure
     if failure is not None and all(step.t != failure for step in steps):
         insort(steps, Step(failure, "", heading.summary, fault=True), key=lambda step: step.t)
     opening = failure if at is None else at
-    return protocol_page(heading, nodes, steps, between=between or (0, run.end), at=opening)
+    return build_protocol_page(heading, nodes, steps, between=between or (0, run.end), at=opening)
 
 
-def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
+def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
     """Return the steps of all Raft members, and the faults between them."""
     states = {record.node: NodeState(DOWN) for record in records if record.kind == "raft.log"}
     dropped = {
         record.get("id"): record.get("why") for record in records if record.kind == "net.dropped"
     }
     steps = []
-    for group in _groups(
+    for group in _group_by_step(
         [record for record in records if record.node in states or not record.node]
     ):
         first, node = group[0], group[0].node
@@ -69,28 +71,37 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             continue
         if first.kind == "client.answer":
             request = f"client {first.get('client')}: {first.get('request')}"
-            answer = one_line(first.get("output"))
-            steps.append(Step(first.t, node, f"answers {request} → {answer}", notable=True))
+            output = truncate_to_one_line(first.get("output"))
+            steps.append(Step(first.t, node, f"answers {request} → {output}", notable=True))
             continue
         before = states[node]
         for record in group:
-            states[node] = _apply(states[node], record)
+            states[node] = _apply_record_to_node_state(states[node], record)
         after = states[node]
         sends = [record for record in group if record.kind == "net.sent"]
         sent = tuple(
-            Sent(send.get("id"), send.get("target"), _text(send), dropped.get(send.get("id"), ""))
+            SentMessage(
+                send.get("id"),
+                send.get("target"),
+                _format_message(send),
+                dropped.get(send.get("id"), ""),
+            )
             for send in sends
         )
         received = first.get("id") if first.kind == "net.delivered" else None
-        text = _text(first) if first.kind == "net.delivered" else _cause(before, after, group)
+        text = (
+            _format_message(first)
+            if first.kind == "net.delivered"
+            else _describe_step_trigger(before, after, group)
+        )
         notable = any(record.get("message", None) in _VOTES for record in group)
         state = None if after is before else after
         steps.append(Step(first.t, node, text, state, received, sent, notable=notable))
     return steps
 
 
-def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
-    """Yield the records of each step, and each fault and answer alone."""
+def _group_by_step(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
+    """Yield the records of each step. Each fault and each client response is its own group."""
     group: list[TraceRecord] = []
     for record in records:
         is_message = record.kind in ("net.sent", "net.delivered") and record.get("summary")
@@ -110,12 +121,12 @@ def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
 
 
 def describe_fault(record: TraceRecord) -> str:
-    """Describe a fault or the end of a member; empty for other records."""
+    """Describe a record of a fault or of a manager leaving Raft; return "" for other records."""
     match record.kind:
         case "process.crash":
-            return crash_words(record)
+            return describe_crash(record)
         case "node.manager" if record.get("action") == "stop":
-            return f"{record.node} is no manager any more"
+            return f"{record.node} is no longer a manager"
         case "network.reset":
             return f"connections are reset: {' '.join(record.get('targets', ()))}"
         case kind if kind.startswith(
@@ -126,7 +137,7 @@ def describe_fault(record: TraceRecord) -> str:
             return ""
 
 
-def _apply(state: NodeState, record: TraceRecord) -> NodeState:
+def _apply_record_to_node_state(state: NodeState, record: TraceRecord) -> NodeState:
     if record.kind != "raft.log":
         return state
     compacted = record.get("compacted")
@@ -135,12 +146,14 @@ def _apply(state: NodeState, record: TraceRecord) -> NodeState:
     return NodeState(record.get("role"), record.get("term"), log, record.get("commit"), compacted)
 
 
-def _text(message: TraceRecord) -> str:
+def _format_message(message: TraceRecord) -> str:
     return f"{message.get('message')}: {message.get('summary')}"
 
 
-def _cause(before: NodeState, after: NodeState, group: Sequence[TraceRecord]) -> str:
-    """Name a step in which no Raft message arrived."""
+def _describe_step_trigger(
+    before: NodeState, after: NodeState, group: Sequence[TraceRecord]
+) -> str:
+    """Describe what triggered a step in which no Raft message arrived."""
     inputs = [record.get("input") for record in group if record.kind == "raft.log"]
     if not inputs:
         return f"sends {', '.join(dict.fromkeys(record.get('message') for record in group))}"
@@ -150,5 +163,5 @@ def _cause(before: NodeState, after: NodeState, group: Sequence[TraceRecord]) ->
     if inputs[0] == "TimerFired" and has_new_role:
         return "reaches its election timeout"
     if not has_new_role and after.role == "leader" and after.last_index > before.last_index:
-        return "takes a proposal"
+        return "accepts a proposal"
     return _INPUTS.get(inputs[0], f"handles {inputs[0]}")

@@ -1,4 +1,4 @@
-"""A run as pages need it, whether it comes from memory or from a bundle."""
+"""The data of a run that the viewer needs, whether it comes from memory or from a bundle."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
@@ -26,48 +26,48 @@ class Recording:
 
     @property
     def end(self) -> Instant:
-        """The end of the run, or its last record if it was aborted."""
+        """The end time of the run; for an aborted run, the time of its last trace record."""
         if "simulated_seconds" in self.result:
             return round(float(self.result["simulated_seconds"]) * 1e9)
         return max(self.records[-1].t, 0) if self.records else 0
 
     @property
     def has_raft_steps(self) -> bool:
-        """True if the trace has the messages and logs that a protocol page shows."""
+        """True if the trace contains the Raft messages and log changes for a sequence diagram."""
         return any(record.kind == "raft.log" for record in self.records)
 
     @property
     def first_failure(self) -> Instant | None:
         """The time at which the first expectation or invariant failed."""
-        failed = [check.at for check in self._checks() if check.verdict == "fail"]
+        failed = [check.at for check in self._build_checks() if check.verdict == "fail"]
         return min((round(at * 1e9) for at in failed if at is not None), default=None)
 
     def heading(self) -> Heading:
-        """Return the top of the run's page."""
-        result, scenario, checks = self.result, self.scenario, self._checks()
+        """Return the header of the run's page."""
+        result, scenario, checks = self.result, self.scenario, self._build_checks()
         model = result.get("model", {})
         traffic = [
             f"{name}: {flow['failed']:,} of {plural(flow['requests'], 'request')} failed"
             for name, flow in zip(
-                flow_names(scenario.traffic), result.get("traffic", ()), strict=False
+                list_flow_names(scenario.traffic), result.get("traffic", ()), strict=False
             )
         ]
         return Heading(
             scenario.name,
             title=scenario.title,
             verdict=result.get("verdict") or "",
-            summary=self._summary(checks),
+            summary=self._summarize_verdict(checks),
             command=self.command,
             not_modelled=model.get("not_modelled", ()),
             question=scenario.question,
             look_for=scenario.look_for,
             checks=checks,
             notes=[*traffic, *result.get("warnings", ())],
-            guesses=model.get("guessed_inputs", ()),
+            assumptions=model.get("assumptions", ()),
             input_files=scenario.origin.input_files,
         )
 
-    def _checks(self) -> list[Check]:
+    def _build_checks(self) -> list[Check]:
         checks = []
         for invariant in self.result.get("invariants", ()):
             name = invariant["name"]
@@ -86,13 +86,13 @@ class Recording:
             for outcome in self.result.get("expectations", ())
         ]
 
-    def _summary(self, checks: Sequence[Check]) -> str:
+    def _summarize_verdict(self, checks: Sequence[Check]) -> str:
         result = self.result
         if result.get("verdict") == "pass":
             expected = f"{plural(len(checks), 'expectation')} and " if checks else ""
             checked = sum(bool(invariant["checked"]) for invariant in result["invariants"])
-            held = f"{expected}{plural(checked, 'invariant')} held"
-            return f"{held} with seed {result['seed']}: an example, not a probability"
+            passed = f"{expected}{plural(checked, 'invariant')} passed"
+            return f"{passed} with seed {result['seed']}; other seeds may give other results"
         by_time = sorted(checks, key=lambda check: inf if check.at is None else check.at)
         reasons = [check.text for check in by_time if check.verdict == result.get("verdict")]
         if reasons:

@@ -1,6 +1,7 @@
-"""The steps of a protocol, independent of its implementation: the input of a protocol page.
+"""Data classes that describe the steps of any protocol for the sequence diagram viewer.
 
-The lab fills them from a student's nodes, `raft_trace.py` from the trace of simswarm's own Raft.
+The lab builds steps from a student's nodes, and `raft_trace.py` builds them from the trace of
+simswarm's own Raft.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ class NodeState:
     role: str
     term: int = 0
     log: tuple[int, ...] = ()
-    """The term of each entry after `compacted`."""
+    """The term of each log entry that has not been compacted into a snapshot."""
     commit: int = 0
     compacted: int = 0
     """The last index that a snapshot has replaced."""
@@ -32,8 +33,8 @@ class NodeState:
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
-    """A message. Its `id` is unique within the run."""
+class SentMessage:
+    """A message sent during a step. Its `id` is unique within the run."""
 
     id: int
     target: str
@@ -48,43 +49,43 @@ class Step:
 
     t: Instant
     node: str
-    """Empty for a fault of the network."""
+    """The node that took the step; empty for a network fault."""
     text: str
-    """The input: the text of a message, `election timeout`, `m1 loses power`."""
+    """A description of the step's trigger, such as a message, `election timeout` or a fault."""
     state: NodeState | None = None
     """The node's state after the step; None if it is unchanged or unknown."""
     received: int | None = None
     """The id of the message that the node received."""
-    sent: tuple[Sent, ...] = ()
+    sent: tuple[SentMessage, ...] = ()
     fault: bool = False
     notable: bool = False
-    """Show the step even if it changes no state, such as an answer to a client."""
+    """True to show the step even if it changes no state, such as a response to a client."""
     details: tuple[str, ...] = ()
-    """The step's saves, timers and changed variables, if they are known."""
+    """Descriptions of the step's disk writes, timers and changed variables, if available."""
 
 
-def state_changes(steps: Sequence[Step]) -> list[str]:
-    """Describe for each step how it changed its node; empty if it didn't."""
+def describe_state_changes(steps: Sequence[Step]) -> list[str]:
+    """Return a description of each step's state change; an empty string if there was none."""
     states: dict[str, NodeState] = {}
     changes = []
     for step in steps:
         before = states.get(step.node, NodeState(DOWN))
         after = states[step.node] = step.state or before
-        changes.append("" if after.role == DOWN else _describe_change(before, after))
+        changes.append("" if after.role == DOWN else _describe_node_state_change(before, after))
     return changes
 
 
-def key_steps(steps: Sequence[Step]) -> list[int]:
-    """Return the positions of the steps that aren't folded.
+def find_key_steps(steps: Sequence[Step]) -> list[int]:
+    """Return the indexes of the steps that the page shows without collapsing them.
 
-    These are faults, notable steps, changes of state, the last step, and the steps that sent the
-    messages which they received. If no node shows its state, nothing is folded.
+    These are faults, notable steps, state changes and the last step, plus the steps that sent the
+    messages they received. If no node exposes its state, all steps are returned.
     """
     if all(step.state is None or step.fault for step in steps):
         return list(range(len(steps)))
     senders = {sent.id: number for number, step in enumerate(steps) for sent in step.sent}
     chosen = set()
-    for number, (step, change) in enumerate(zip(steps, state_changes(steps), strict=True)):
+    for number, (step, change) in enumerate(zip(steps, describe_state_changes(steps), strict=True)):
         if change or step.fault or step.notable or number == len(steps) - 1:
             chosen.add(number)
             if step.received in senders:
@@ -92,7 +93,7 @@ def key_steps(steps: Sequence[Step]) -> list[int]:
     return sorted(chosen)
 
 
-def _describe_change(before: NodeState, after: NodeState) -> str:
+def _describe_node_state_change(before: NodeState, after: NodeState) -> str:
     if before.role == DOWN:
         log = f"entries up to {after.last_index}" if after.last_index else "an empty log"
         return f"starts as {after.role} in term {after.term} with {log}"
@@ -106,9 +107,9 @@ def _describe_change(before: NodeState, after: NodeState) -> str:
     if before.log is not after.log:
         kept = _last_common_index(before, after)
         if kept < before.last_index:
-            parts.append(f"deletes {_entries(kept + 1, before.last_index)}")
+            parts.append(f"deletes {_format_log_entry_range(kept + 1, before.last_index)}")
         if kept < after.last_index:
-            parts.append(f"appends {_entries(kept + 1, after.last_index)}")
+            parts.append(f"appends {_format_log_entry_range(kept + 1, after.last_index)}")
     if after.commit > before.commit:
         parts.append(f"commits up to {after.commit}")
     elif after.commit < before.commit:
@@ -125,5 +126,5 @@ def _last_common_index(before: NodeState, after: NodeState) -> int:
     return start + next(offset for offset in range(length) if old[offset] != new[offset])
 
 
-def _entries(first: int, last: int) -> str:
+def _format_log_entry_range(first: int, last: int) -> str:
     return f"entry {first}" if first == last else f"entries {first}–{last}"

@@ -1,4 +1,4 @@
-"""The swarm page: the leader, the stored state and the running containers, at any moment."""
+"""Builds the viewer's swarm page, which shows the leader, stored state and containers over time."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from itertools import accumulate, zip_longest
 from typing import Any
 
 from simswarm.report.story import Line, Story
-from simswarm.report.viewer.calls import call_graph
+from simswarm.report.viewer.calls import build_call_graph
 from simswarm.report.viewer.page import Page, make_page
 from simswarm.report.viewer.recording import Recording
-from simswarm.report.viewer.tracks import Status, Track, Tracks, milliseconds, natural_order
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.report.viewer.tracks import Status, Track, Tracks, natural_sort_key, to_milliseconds
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace_schema import FULL_ONLY
@@ -22,14 +22,14 @@ MAX_POINTS = 1_000
 """Failed requests are counted in at most this many intervals."""
 
 
-def swarm_page(
+def build_swarm_page(
     run: Recording,
     other: Recording | None = None,
     *,
     at: Instant | None = None,
     predict: bool = False,
 ) -> Page:
-    """Return the page of one run, or of two side by side.
+    """Build the interactive HTML page for a run, or for two runs compared side by side.
 
     Args:
         run: The run.
@@ -44,32 +44,35 @@ def swarm_page(
     runs = [run] if other is None else [run, other]
     end = max(recording.end for recording in runs)
     if at is not None and at > end:
-        raise InvalidSpec(f"there is no moment {at / 1e9:g} s: the run ends at {end / 1e9:g} s")
+        raise InvalidSpec(f"{at / 1e9:g} s is out of range: the run ends at {end / 1e9:g} s")
     headings = [recording.heading() for recording in runs]
-    divergence = None if other is None else _first_difference(run, other)
+    divergence = None if other is None else _find_first_trace_difference(run, other)
     if other is not None:
         headings = [
             replace(heading, name=f"{letter}: {heading.name}", question="", look_for="")
             for letter, heading in zip("AB", headings, strict=True)
         ]
         if headings[0].not_modelled and headings[0].not_modelled == headings[1].not_modelled:
-            headings[1] = replace(headings[1], not_modelled=["the same as in A"])
+            headings[1] = replace(headings[1], not_modelled=["the same as in run A"])
     if at is None and not predict:
-        at = _first_failure(run) if other is None else divergence
-    stories = [_story(recording) for recording in runs]
+        at = _find_first_failure_time(run) if other is None else divergence
+    stories = [_build_story(recording) for recording in runs]
     data = {
         "page": "swarm",
-        "opening": milliseconds(at or 0),
+        "opening": to_milliseconds(at or 0),
         "predict": predict,
-        "parting": None if divergence is None else milliseconds(divergence),
-        "runs": list(map(_run_data, runs, stories)),
+        "parting": None if divergence is None else to_milliseconds(divergence),
+        "runs": list(map(_build_run_data, runs, stories)),
     }
     plain = [f"{line.t / 1e9:.1f} s {line.text}" for story in stories for line in story]
     return make_page(headings, data, () if predict else plain)
 
 
-def _first_difference(*runs: Recording) -> Instant | None:
-    """Return the time of the first record that differs, whatever the levels of the traces."""
+def _find_first_trace_difference(*runs: Recording) -> Instant | None:
+    """Return the time at which the runs' traces first differ, or None if they are equal.
+
+    Records that appear only in full traces are ignored.
+    """
     traces = [(record for record in run.records if record.kind not in FULL_ONLY) for run in runs]
     for left, right in zip_longest(*traces):
         if left != right:
@@ -77,65 +80,72 @@ def _first_difference(*runs: Recording) -> Instant | None:
     return None
 
 
-def _story(run: Recording) -> list[Line]:
+def _build_story(run: Recording) -> list[Line]:
     return sorted(
-        [*Story(raft_alone=run.scenario.hunt is not None).tell(run.records), *_failures(run)],
+        [
+            *Story(raft_alone=run.scenario.hunt is not None).tell(run.records),
+            *_build_failure_lines(run),
+        ],
         key=lambda line: line.t,
     )
 
 
-def _failures(run: Recording) -> list[Line]:
-    """Return a line for each failed expectation, at the time of its failure: its record may be
-    later."""
+def _build_failure_lines(run: Recording) -> list[Line]:
+    """Return a story line for each failed expectation.
+
+    The line has the time of the failure, which may be earlier than that of its trace record.
+    """
     times = {
         outcome["name"]: round(outcome["at"] * 1e9)
         for outcome in run.result.get("expectations", ())
         if outcome["at"] is not None
     }
-    messages = {one["name"]: one["message"] for one in run.result.get("expectations", ())}
+    messages = {
+        outcome["name"]: outcome["message"] for outcome in run.result.get("expectations", ())
+    }
     lines = []
     for record in run.records:
         if record.kind == "expect" and record.get("verdict") == "fail":
             name = record.get("name")
             text = f"expectation '{name}' fails: {record.get('message') or messages.get(name, '')}"
-            lines.append(Line(min(record.t, times.get(name, record.t)), text, "", True))
+            lines.append(Line(min(record.t, times.get(name, record.t)), text, alarm=True))
     return lines
 
 
-def _first_failure(run: Recording) -> Instant | None:
-    times = [run.first_failure, *(line.t for line in _failures(run))]
+def _find_first_failure_time(run: Recording) -> Instant | None:
+    times = [run.first_failure, *(line.t for line in _build_failure_lines(run))]
     return min((t for t in times if t is not None), default=None)
 
 
-def _run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
+def _build_run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
     tracks = Tracks(run.records)
     states: dict[Any, int] = {None: 0}
 
-    def packed(track: Track[Any]) -> list[tuple[int, int]]:
-        """Replace each state by its position in a table: most states occur many times."""
+    def pack(track: Track[Any]) -> list[tuple[int, int]]:
+        """Replace each state in a history by its index in a shared table, to shrink the page."""
         return [(t, states.setdefault(state, len(states))) for t, state in track]
 
     names = sorted(tracks.task_names.items(), key=lambda item: (item[1].service, item[1].slot or 0))
     return {
-        "end": milliseconds(run.end),
+        "end": to_milliseconds(run.end),
         "nodes": [
-            [name, packed(tracks.nodes[name])] for name in sorted(tracks.nodes, key=natural_order)
+            [name, pack(tracks.nodes[name])] for name in sorted(tracks.nodes, key=natural_sort_key)
         ],
         "zones": [[node.name, node.zone] for node in run.scenario.cluster.machines if node.zone],
-        "services": [[name, packed(track)] for name, track in tracks.services.items()],
-        "tasks": [[*name, packed(tracks.tasks[task])] for task, name in names],
+        "services": [[name, pack(track)] for name, track in tracks.services.items()],
+        "tasks": [[*name, pack(tracks.tasks[task])] for task, name in names],
         "states": [state and state._asdict() for state in states],
         "story": [
-            [milliseconds(line.t), line.text, line.alarm, line.without_outcome] for line in story
+            [to_milliseconds(line.t), line.text, line.alarm, line.without_outcome] for line in story
         ],
-        "running": _count(tracks, ("running",)),
-        "believed": _count(tracks, ("running", "gone")),
-        "traffic": _traffic(run),
-        "calls": call_graph(run.scenario, run.records),
+        "running": _count_tasks(tracks, ("running",)),
+        "believed": _count_tasks(tracks, ("running", "gone")),
+        "traffic": _summarize_traffic(run),
+        "calls": build_call_graph(run.scenario, run.records),
     }
 
 
-def _count(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]]:
+def _count_tasks(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]]:
     """Return the number of tasks with one of these statuses over time."""
     changes: Counter[int] = Counter()
     for track in tracks.tasks.values():
@@ -148,22 +158,21 @@ def _count(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]
     return list(zip(times, accumulate(changes[t] for t in times), strict=True))
 
 
-def _traffic(run: Recording) -> dict[str, object] | None:
-    """Return the flows with their rates, and the failures by flow, error and the interval in which
-    they were sent."""
+def _summarize_traffic(run: Recording) -> dict[str, object] | None:
+    """Return the request rate of each traffic flow, and the failed requests per time interval."""
     flows = run.scenario.traffic
     if not flows:
         return None
-    interval = 100 * (milliseconds(run.end) // (100 * MAX_POINTS) + 1)
+    interval = 100 * (to_milliseconds(run.end) // (100 * MAX_POINTS) + 1)
     counts: Counter[tuple[int, str, str]] = Counter()
     for record in run.records:
         if record.kind == "request.failed":
-            sent = milliseconds(record.t - round(record.get("duration") * SECOND))
-            until = min(-(-sent // interval) * interval, milliseconds(run.end))
+            sent = to_milliseconds(record.t - round(record.get("duration") * SECOND))
+            until = min(-(-sent // interval) * interval, to_milliseconds(run.end))
             counts[until, record.get("flow") or record.get("service"), record.get("error")] += 1
     rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
     return {
-        "flows": list(zip(flow_names(flows), rates, strict=True)),
+        "flows": list(zip(list_flow_names(flows), rates, strict=True)),
         "interval": interval,
         "failures": [[t, error, count, flow] for (t, flow, error), count in sorted(counts.items())],
     }

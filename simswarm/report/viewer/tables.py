@@ -1,4 +1,4 @@
-"""Small tables of a swarm and of a run, which notebooks show even where scripts are off."""
+"""Static HTML tables of a swarm and of a run, which notebooks can show without JavaScript."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from simswarm.report.viewer.page import Heading
 _LEFT = 'style="text-align:left"'
 
 
-def swarm_table(caption: str, state: Mapping[str, Any]) -> str:
-    """Return the nodes and their tasks as the managers see them; `state` is as in a result."""
+def render_swarm_table(caption: str, state: Mapping[str, Any]) -> str:
+    """Render an HTML table of nodes and their tasks from the `state` field of a run's result."""
     tasks: dict[str | None, list[str]] = {}
     for name, service in state["services"].items():
         for task in service["tasks"]:
@@ -33,25 +33,25 @@ def swarm_table(caption: str, state: Mapping[str, Any]) -> str:
         for name, node in state["nodes"].items()
     ]
     if None in tasks:
-        rows.append(("nowhere yet", "", "", "", ", ".join(tasks[None])))
-    return _table(
-        caption, ("node", "role", "Docker", "managers think", "tasks they count on"), rows
+        rows.append(("unassigned", "", "", "", ", ".join(tasks[None])))
+    return _render_table(
+        caption, ("node", "role", "Docker", "managers think", "assigned tasks"), rows
     )
 
 
-def verdict_table(heading: Heading) -> str:
-    """Return a run's verdict and those of its expectations."""
+def render_verdict_table(heading: Heading) -> str:
+    """Render an HTML table with a run's overall verdict and the verdict of each expectation."""
     rows = [(check.verdict.upper(), check.text) for check in heading.checks]
     caption = f"{heading.name}: {heading.verdict.upper()}, {heading.summary}"
-    return _table(caption, ("verdict", "check") if rows else (), rows)
+    return _render_table(caption, ("verdict", "check") if rows else (), rows)
 
 
-def _table(caption: str, columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    head, body = _row("th", columns), "".join(_row("td", row) for row in rows)
+def _render_table(caption: str, columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    head, body = _render_row("th", columns), "".join(_render_row("td", row) for row in rows)
     return (
         f"<p><b>{escape(caption)}</b></p><table><thead>{head}</thead><tbody>{body}</tbody></table>"
     )
 
 
-def _row(tag: str, cells: Sequence[str]) -> str:
+def _render_row(tag: str, cells: Sequence[str]) -> str:
     return f"<tr>{''.join(f'<{tag} {_LEFT}>{escape(cell)}</{tag}>' for cell in cells)}</tr>"

@@ -1,6 +1,6 @@
 """Turns a trace into tracks: the successive states of each node, task and service.
 
-Each state joins what is true (`process.*`, `engine.*`) with what the managers believe (committed
+Each state combines the actual state (`process.*`, `engine.*`) with the managers' view (committed
 changes). A page finds any moment by a binary search in each track, so seeking backwards costs no
 more than seeking forwards.
 """
@@ -18,41 +18,45 @@ from simswarm.swarm.base.time import MILLISECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 
 Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
-"""`stopping`: runs, but isn't wanted any more. `gone`: believed to run, but has no container.
-`abandoned`: has no container and isn't wanted, but its node hasn't reported the end."""
+"""The displayed status of a task.
+
+- `stopping`: the container is running, but should be stopped.
+- `gone`: the managers consider the task running, but it has no container.
+- `abandoned`: the task has no container and should be stopped, but its node hasn't reported that.
+"""
 _STARTING = ("assigned", "accepted", "preparing", "ready", "starting")
 _WANTED = ("ready", "running", "complete")
 
 
 class NodeView(NamedTuple):
-    """A node at one moment."""
+    """The displayed state of a node at one point in time."""
 
     outage: str = ""
-    """The reason why its Docker daemon doesn't work, such as `no power`."""
+    """The reason why the node's Docker daemon is unavailable, such as `no power`."""
     role: str = ""
-    """Its role in Raft, as it sees it."""
+    """The node's Raft role, according to the node itself."""
     term: int = 0
     status: str = ""
-    """Ready, down or unknown, as the managers see it; empty if it isn't in the swarm."""
+    """The node's status according to the managers (ready, down, unknown); empty for non-members."""
     availability: str = ""
     kind: str = ""
-    """Manager or worker."""
+    """The node's swarm role: manager or worker."""
     links: str = ""
     disk: str = ""
     remark: str = ""
 
 
 class TaskView(NamedTuple):
-    """A task at one moment."""
+    """The displayed state of a task at one point in time."""
 
     status: Status
     node: str
     detail: str
-    """The managers' view of it; for a waiting task, the reason."""
+    """The task's state according to the managers, or the reason why it is waiting."""
 
 
 class TaskName(NamedTuple):
-    """The parts of a task that never change."""
+    """The immutable attributes that identify a task."""
 
     service: str
     slot: int | None
@@ -60,7 +64,7 @@ class TaskName(NamedTuple):
 
 
 class ServiceView(NamedTuple):
-    """A service at one moment. Only replicated services have `replicas`."""
+    """The displayed state of a service. Only replicated services have `replicas`."""
 
     replicas: int | None
     update: str
@@ -68,22 +72,24 @@ class ServiceView(NamedTuple):
 
 State = TypeVar("State")
 Track = list[tuple[int, State | None]]
-"""Times in milliseconds, each with the state from then on; None while the object doesn't exist."""
+"""A state history: (time in milliseconds, state) pairs. The state is None while the object doesn't
+exist.
+"""
 
 
-def milliseconds(t: Instant) -> int:
-    """Round a time up, so that a page shows nothing before it has happened."""
+def to_milliseconds(t: Instant) -> int:
+    """Convert a time to milliseconds, rounding up so that no event is shown early."""
     return max(0, -(-t // MILLISECOND))
 
 
-def natural_order(name: str) -> tuple[str, int]:
+def natural_sort_key(name: str) -> tuple[str, int]:
     """Return a key that sorts w2 before w10."""
     number = re.search(r"[0-9]{1,9}$", name)
     return (name[: number.start()], int(number[0])) if number else (name, 0)
 
 
 class Tracks:
-    """The tracks of one run."""
+    """The state history of every node, task and service in a run."""
 
     def __init__(self, records: Iterable[TraceRecord]) -> None:
         self.nodes: dict[str, Track[NodeView]] = defaultdict(list)
@@ -99,15 +105,15 @@ class Tracks:
         self._awaited_volumes: dict[str, str] = {}
         self._links = FaultyLinks()
         for record in records:
-            self._now = max(self._now, milliseconds(record.t))
-            self._on_belief(record)
+            self._now = max(self._now, to_milliseconds(record.t))
+            self._on_committed_change(record)
             self._on_task(record)
-            self._on_machine(record)
+            self._on_machine_record(record)
 
-    def _on_belief(self, record: TraceRecord) -> None:
+    def _on_committed_change(self, record: TraceRecord) -> None:
         match record.kind:
             case "task.state" | "task.message" | "task.removed":
-                self._name_task(record)
+                self._record_task_name(record)
                 self._committed["task", record.get("task")].append(record)
                 self._update_task(record.get("task"))
             case "node.state" | "node.availability" | "node.role" | "node.removed":
@@ -117,10 +123,10 @@ class Tracks:
                 self._committed["service", record.get("service")].append(record)
                 self._update_service(record.get("service"))
             case kind if kind == FORCED_NEW_CLUSTER:
-                self._forget_after(record.get("index"))
+                self._discard_changes_after(record.get("index"))
 
-    def _forget_after(self, index: int) -> None:
-        """Drop the changes that only the lost managers knew."""
+    def _discard_changes_after(self, index: int) -> None:
+        """Discard the changes after Raft index `index`, which were lost with the managers."""
         for changes in self._committed.values():
             changes[:] = [change for change in changes if change.get("index") <= index]
         for task in self.tasks:
@@ -143,10 +149,10 @@ class Tracks:
                 self._awaited_volumes[task] = record.get("volumes")
             case _:
                 return
-        self._name_task(record)
+        self._record_task_name(record)
         self._update_task(task)
 
-    def _on_machine(self, record: TraceRecord) -> None:
+    def _on_machine_record(self, record: TraceRecord) -> None:
         node = record.node
         match record.kind:
             case "process.boot" | "process.restart":
@@ -168,14 +174,16 @@ class Tracks:
             case "node.locked":
                 self._update_node(node, remark="needs the unlock key")
             case "node.failed":
-                self._update_node(node, role="", remark="refuses its damaged disk")
+                self._update_node(node, role="", remark="can't start: damaged disk")
             case "node.certificate":
                 self._update_node(node, remark=f"certificate {record.get('action')}")
             case "agent.session" if record.get("to") == "open":
                 self._update_node(node, remark="")
             case "disk.fault":
-                words = describe_disk(record)
-                self._update_node(node, disk="" if words == "is sound" else f"disk {words}")
+                description = describe_disk(record)
+                self._update_node(
+                    node, disk="" if description == "is healthy" else f"disk {description}"
+                )
             case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)
                 for name in self.nodes:
@@ -193,11 +201,11 @@ class Tracks:
                     self._update_task(task)
         self._update_node(record.node, outage=outage, role="", remark=record.get("reason") or "")
 
-    def _name_task(self, record: TraceRecord) -> None:
+    def _record_task_name(self, record: TraceRecord) -> None:
         name = TaskName(record.get("service"), record.get("slot"), record.get("image", ""))
         self.task_names.setdefault(record.get("task"), name)
 
-    def _last(self, kind: str, name: str) -> TraceRecord | None:
+    def _find_last_change(self, kind: str, name: str) -> TraceRecord | None:
         """Return an object's last change of this kind, unless the object was removed since."""
         for change in reversed(self._committed[kind.partition(".")[0], name]):
             if change.kind.endswith(".removed") or change.get("action", None) == "remove":
@@ -206,35 +214,35 @@ class Tracks:
                 return change
         return None
 
-    def _believed(self, kind: str, name: str) -> str:
-        change = self._last(kind, name)
+    def _get_committed_value(self, kind: str, name: str) -> str:
+        change = self._find_last_change(kind, name)
         return "" if change is None else change.get("to") or ""
 
     def _update_node(self, name: str, **changes: Any) -> None:
         self._machines[name] = self._machines[name]._replace(
-            status=self._believed("node.state", name),
-            availability=self._believed("node.availability", name),
-            kind=self._believed("node.role", name),
+            status=self._get_committed_value("node.state", name),
+            availability=self._get_committed_value("node.availability", name),
+            kind=self._get_committed_value("node.role", name),
             **changes,
         )
-        self._extend(self.nodes[name], self._machines[name])
+        self._append_if_changed(self.nodes[name], self._machines[name])
         if "outage" in changes:
             for task, track in self.tasks.items():
                 if track and (view := track[-1][1]) and view.node == name:
                     self._update_task(task)
 
     def _update_service(self, name: str) -> None:
-        spec, view = self._last("service.spec", name), None
+        spec, view = self._find_last_change("service.spec", name), None
         if spec is not None:
             replicas = spec.get("replicas") if spec.get("mode") == "replicated" else None
-            view = ServiceView(replicas, self._believed("service.update", name))
-        self._extend(self.services[name], view)
+            view = ServiceView(replicas, self._get_committed_value("service.update", name))
+        self._append_if_changed(self.services[name], view)
 
     def _update_task(self, task: str) -> None:
-        self._extend(self.tasks[task], self._task_view(task))
+        self._append_if_changed(self.tasks[task], self._build_task_view(task))
 
-    def _task_view(self, task: str) -> TaskView | None:
-        belief, container = self._last("task.state", task), self._containers.get(task)
+    def _build_task_view(self, task: str) -> TaskView | None:
+        belief, container = self._find_last_change("task.state", task), self._containers.get(task)
         if belief is None:
             if container is None:
                 return None
@@ -261,7 +269,7 @@ class Tracks:
             return TaskView("waiting", node, f"waits for volume {self._awaited_volumes[task]}")
         return TaskView("starting", node, detail) if state in _STARTING else None
 
-    def _extend(self, track: Track[State], state: State | None) -> None:
+    def _append_if_changed(self, track: Track[State], state: State | None) -> None:
         if track and track[-1][0] == self._now:
             track.pop()
         if state != (track[-1][1] if track else None):

@@ -1,14 +1,14 @@
-"""The expectation `availability`: a service has containers that answer, and its requests succeed.
+"""Checks the `availability` expectation: a service has healthy containers, and requests succeed.
 
     min                   healthy containers: their number, or their share of the desired tasks
     max_downtime          no container is healthy and listens; or all requests of a flow fail; or,
-                          where no flow tells, a quorum or a service that it calls is down
+                          without a flow to measure it, a quorum or a called service is down
     the other limits      the requests that were sent in the window
 
 Invariants:
-    I1. Each flow is judged by itself, and the worst one decides.
+    I1. Each flow is evaluated separately, and the worst flow determines the verdict.
     I2. A limit that is exceeded fails. One that the requests can't confirm is undecided.
-    I3. Shares and percentiles can fall again, so they are judged only on a whole window.
+    I3. Shares and percentiles can fall again, so they are evaluated only on a complete window.
     I4. If a live run has missed requests, a verdict must hold whether they failed or succeeded.
 """
 
@@ -21,47 +21,47 @@ from typing import NamedTuple
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     ExpectationResult,
-    format_limit,
+    format_duration_limit,
     seconds,
 )
 from simswarm.runner.expectations.downtime import RESOLUTION_OF_ZERO, Downtime, FailureSeries
-from simswarm.runner.state.dependencies import broken_dependency, called_services
+from simswarm.runner.state.dependencies import find_broken_dependency, find_called_services
 from simswarm.runner.state.requests import FAILED, RequestLog
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.quantities import WHOLE, Portion, write_share
+from simswarm.scenario.grammar.quantities import WHOLE, Portion, format_percentage
 from simswarm.scenario.model.expect import Availability, Expectation
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
-NO_CAPACITY = "no capacity is set, so load slows nothing down"
+NO_CAPACITY = "no capacity is set, so latency doesn't depend on load"
 
 
-class Reading(NamedTuple):
-    """A measured value against its limit."""
+class Measurement(NamedTuple):
+    """A measured value, compared with its limit."""
 
     is_broken: bool
     measured: float | None
     margin: float | None
-    words: str
+    description: str
 
 
 @dataclass(slots=True, eq=False)
-class WatchedFlow:
-    """A flow, and those of its requests that count for the expectation."""
+class MonitoredFlow:
+    """A traffic flow and the subset of its requests that an availability check evaluates."""
 
     name: str
     flow: Flow
     log: RequestLog
     failures: FailureSeries
     is_certain: bool
-    """True if it names the expectation's service, or the expectation names it."""
+    """True if the flow targets the checked service by name, or the expectation names the flow."""
 
 
-class Available(AlwaysChecker):
-    """A service, or a flow of requests, stays available in a window."""
+class AvailabilityChecker(AlwaysChecker):
+    """Checks that a service, or a flow of requests, stays available during a window."""
 
     check: Availability
 
@@ -69,20 +69,20 @@ class Available(AlwaysChecker):
         self, view: ClusterView, resolver: Resolver, expectation: Expectation, name: str
     ) -> None:
         super().__init__(view, resolver, expectation, name)
-        self._watched = list(self._watch_flows())
+        self._monitored = list(self._select_flows())
         self._lowest = WHOLE
         """The fewest healthy tasks so far, in the unit of `min`: tasks or millionths."""
         self._lowest_at: Instant = 0
         self._own = Downtime()
-        """By the service's containers."""
+        """The downtime of the service's own containers."""
         self._inferred = Downtime()
-        """By its containers and its dependencies; it counts if no flow measures the service."""
+        """The downtime including dependencies. It is used if no flow measures the service."""
         self._is_finished = False
         self._is_down_at_end = False
         self._latencies: dict[str, list[Duration]] = {}
-        """By flow, in ascending order; empty until the run has ended."""
+        """The sorted latencies of each flow; empty until the run has ended."""
 
-    def _watch_flows(self) -> Iterator[WatchedFlow]:
+    def _select_flows(self) -> Iterator[MonitoredFlow]:
         check = self.check
         if not check.has_request_limits and check.max_downtime is None:
             return
@@ -91,48 +91,48 @@ class Available(AlwaysChecker):
                 log = self.view.requests.log(name, check.service)
                 failures = FailureSeries(log, flow.rate.interval, check.max_downtime)
                 is_named = check.service in (flow.service, flow.through)
-                yield WatchedFlow(name, flow, log, failures, is_named or check.flow is not None)
+                yield MonitoredFlow(name, flow, log, failures, is_named or check.flow is not None)
 
     @property
     def _period(self) -> tuple[Instant, Instant]:
-        """The part of the window up to the end of the run, or up to now."""
+        """The part of the expectation's time window that has elapsed so far."""
         (start, end), last = self.span, self.view.event_times.end
         if last is None:
             last = self.view.now + 1
         return last if start is None else start, last if end is None else min(end, last)
 
     @property
-    def _flows(self) -> list[WatchedFlow]:
-        """The flows that are judged: others than the certain ones if they went to the service."""
+    def _evaluated_flows(self) -> list[MonitoredFlow]:
+        """The flows to evaluate: those selected by name, and any that reached the service."""
         period = self._period
         return [
-            one
-            for one in self._watched
-            if one.is_certain
-            or one.log.sent(period)
-            or one.log.missed(period)
-            or one.log.skipped(*period)
+            flow
+            for flow in self._monitored
+            if flow.is_certain
+            or flow.log.sent(period)
+            or flow.log.missed(period)
+            or flow.log.skipped(*period)
         ]
 
     # ── measuring ────────────────────────────────────────────────────────────────────────────
 
     def evaluate(self, now: Instant) -> None:
-        """Keep the lowest share and the longest downtimes."""
+        """Update the lowest healthy task count and the longest downtimes seen so far."""
         self.has_evaluated = True
         view, check = self.view, self.check
         if check.min is not None:
-            self._measure_healthy(now)
+            self._sample_healthy_replicas(now)
         if check.service is not None and check.max_downtime is not None:
-            is_down = not view.truth.answering[check.service]
-            is_deaf = is_down and view.truth.healthy.get(check.service)
-            cause = "no container listens" if is_deaf else ""
+            is_down = not view.truth.serving[check.service]
+            is_not_listening = is_down and view.truth.healthy.get(check.service)
+            cause = "no container listens" if is_not_listening else ""
             self._own.observe(now, is_down=is_down, cause=cause)
-            if not is_down and not any(one.is_certain for one in self._watched):
-                cause = broken_dependency(view, check.service)
+            if not is_down and not any(flow.is_certain for flow in self._monitored):
+                cause = find_broken_dependency(view, check.service)
             self._inferred.observe(now, is_down=is_down or bool(cause), cause=cause)
-        self._read_requests()
+        self._update_failure_series()
 
-    def _measure_healthy(self, now: Instant) -> None:
+    def _sample_healthy_replicas(self, now: Instant) -> None:
         name = self.check.service or self.view.flows[self.check.flow or ""].service or ""
         service = self.view.committed.services_by_name.get(name)
         desired = 0 if service is None else service.desired
@@ -142,132 +142,142 @@ class Available(AlwaysChecker):
         if value < self._lowest:
             self._lowest, self._lowest_at = value, now
 
-    def _read_requests(self) -> None:
-        for one in self._watched:
-            one.failures.read(self.span, is_final=self._is_finished)
+    def _update_failure_series(self) -> None:
+        for flow in self._monitored:
+            flow.failures.read(self.span, is_final=self._is_finished)
 
     def close(self, now: Instant) -> None:
-        """End the present downtime."""
+        """End the current downtime, because the window has closed."""
         for downtime in (self._own, self._inferred):
             downtime.observe(min(now, self._period[1]), is_down=False)
 
     def finish(self, now: Instant) -> None:
-        """Measure shares and latencies only now, when the slowest requests have ended too."""
+        """Compute failure rates and latencies, now that the slowest requests have completed."""
         self._is_finished = True
-        for one in self._flows if self.has_evaluated else ():
-            one.failures.read(self._period, is_final=True)
+        for flow in self._evaluated_flows if self.has_evaluated else ():
+            flow.failures.read(self._period, is_final=True)
             if self.check.latency is not None:
-                self._latencies[one.name] = one.log.latencies(self._period)
+                self._latencies[flow.name] = flow.log.latencies(self._period)
         self._is_down_at_end = self._is_still_down(now)
         super().finish(now)
 
     def _is_still_down(self, now: Instant) -> bool:
-        """Return True if a downtime continues, and a longer run would count more of it."""
+        """Return True if an outage is ongoing and would be measured as longer in a longer run."""
         if not self.has_evaluated or not self.view.event_times.ends_with_run(self.window):
             return False
-        flows = self._flows
+        flows = self._evaluated_flows
         return (self._own if flows else self._inferred).since is not None or any(
-            watched.failures.is_ongoing(now, watched.flow.timeout) for watched in flows
+            monitored.failures.is_ongoing(now, monitored.flow.timeout) for monitored in flows
         )
 
     @property
     def _downtime(self) -> Downtime:
-        """The downtime that counts beside that of the flows."""
+        """The downtime measured from container health, as opposed to from failed requests."""
         known = self.view.committed.services_by_name
         # A flow to a selector or an alias may still go to the service.
         is_open = not self._is_finished and any(
-            one.flow.service not in known for one in self._watched
+            flow.flow.service not in known for flow in self._monitored
         )
-        return self._own if self._flows or is_open else self._inferred
+        return self._own if self._evaluated_flows or is_open else self._inferred
 
     # ── the length of the run ────────────────────────────────────────────────────────────────
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Add the time at which the present downtime becomes too long."""
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
+        """Return the wake-up times, including the time at which the downtime exceeds its limit."""
         since, limit = self._downtime.since, self.check.max_downtime
         if since is None or limit is None:
-            return super().wakeup_times()
-        return (*super().wakeup_times(), since + limit + 1)
+            return super().get_wakeup_times()
+        return (*super().get_wakeup_times(), since + limit + 1)
 
-    def extension(self) -> Duration | None:
-        """Ask for more time while an outage goes on in a window that ends with the run: enough for
-        it to exceed `max_downtime`."""
+    def get_extra_run_time(self) -> Duration | None:
+        """Return the extra run time that an ongoing outage needs to exceed `max_downtime`.
+
+        Return None if there is no such outage in a window that ends with the run.
+        """
         if not self.has_evaluated or not self.view.event_times.ends_with_run(self.window):
             return None
-        self._read_requests()
-        flows = self._flows
+        self._update_failure_series()
+        flows = self._evaluated_flows
         is_down = (self._own if flows else self._inferred).since is not None
-        is_down |= any(one.failures.since is not None or one.log.hangs() for one in flows)
+        is_down |= any(
+            flow.failures.since is not None or flow.log.has_stalled_request() for flow in flows
+        )
         if not is_down:
             return None
         return 0 if self.verdict is not None else self.check.max_downtime or 0
 
     def is_measuring(self) -> bool:
-        """Return True while the measured value is a downtime that hasn't ended."""
+        """Return True if the downtime being measured is still ongoing."""
         if not self.has_evaluated or not self.check.measures_downtime:
             return False
-        self._read_requests()
+        self._update_failure_series()
         return self._is_still_down(self.view.now)
 
-    def requests_under_way(self, end_of_run: Instant) -> int:
-        """Count the window's requests that haven't ended; 0 if the run ends before the window."""
+    def count_in_flight_requests(self, end_of_run: Instant) -> int:
+        """Count the requests that were sent in the expectation's window and are still in flight.
+
+        Return 0 if the run ends before the window does.
+        """
         start, end = self.span
-        planned = self.view.event_times.planned_end(self.window)
+        planned = self.view.event_times.get_planned_end(self.window)
         if start is None or (planned is not None and end_of_run < planned):
             return 0
         last = end_of_run if end is None else min(end, end_of_run)
-        return sum(one.log.under_way(start, last) for one in self._watched)
+        return sum(flow.log.count_in_flight(start, last) for flow in self._monitored)
 
     # ── the verdict ──────────────────────────────────────────────────────────────────────────
 
     def is_broken(self) -> bool:
-        """True if any limit is exceeded."""
-        return any(reading.is_broken for reading in self._readings())
+        """Return True if any limit is exceeded."""
+        return any(reading.is_broken for reading in self._compute_worst_measurements())
 
-    def missing(self) -> str:
-        """Return the reason why the requests can't confirm a limit, or an empty string."""
-        flows = self._flows
+    def explain_insufficient_data(self) -> str:
+        """Explain why the requests are insufficient for a verdict; empty if they suffice."""
+        flows = self._evaluated_flows
         if not flows and self.check.has_request_limits:
             return f"no request was sent to '{self.check.service}' in the window"
-        return next(filter(None, map(self._missing_in, flows)), "")
+        return next(filter(None, map(self._find_inconclusive_reason, flows)), "")
 
-    def _missing_in(self, watched: WatchedFlow) -> str:
-        check, interval = self.check, watched.flow.rate.interval
-        if (missed := watched.log.missed(self._period)) and self._may_be_broken(watched):
-            reason = watched.log.why_missed(self._period)
-            return f"{plural(missed, 'request')} of '{watched.name}' went unmeasured: {reason}"
+    def _find_inconclusive_reason(self, monitored: MonitoredFlow) -> str:
+        check, interval = self.check, monitored.flow.rate.interval
+        if (missed := monitored.log.missed(self._period)) and self._may_exceed_limit(monitored):
+            reason = monitored.log.get_first_miss_reason(self._period)
+            return f"{plural(missed, 'request')} of '{monitored.name}' went unmeasured: {reason}"
         counts = check.failed_requests is not None or check.latency is not None
-        counts |= check.broken_connections is not None and watched.flow.connections == "kept"
+        counts |= check.broken_connections is not None and monitored.flow.connections == "kept"
         resolution = RESOLUTION_OF_ZERO if check.max_downtime == 0 else check.max_downtime
         if resolution is not None and interval > resolution:
             return (
-                f"the requests of '{watched.name}' are {format_limit(interval)} apart, so they "
-                f"can miss a downtime of {format_limit(resolution)}: raise their rate"
+                f"the requests of '{monitored.name}' are {format_duration_limit(interval)} apart, "
+                f"so they can miss a downtime of {format_duration_limit(resolution)}; "
+                "increase the request rate"
             )
-        lasted = watched.failures.longest
+        lasted = monitored.failures.longest
         if check.max_downtime and lasted + interval > check.max_downtime:
             return (
-                f"the requests of '{watched.name}' failed for {seconds(lasted)} and are "
-                f"{format_limit(interval)} apart, so the downtime may have been longer than "
-                f"{format_limit(check.max_downtime)}: raise their rate"
+                f"the requests of '{monitored.name}' failed for {seconds(lasted)} and are "
+                f"{format_duration_limit(interval)} apart, so the downtime may have been longer "
+                f"than {format_duration_limit(check.max_downtime)}; increase the request rate"
             )
-        for first, last, reason in watched.log.skipped(*self._period):
+        for first, last, reason in monitored.log.skipped(*self._period):
             if counts or (resolution is not None and last - first + 2 * interval > resolution):
                 return (
-                    f"requests of '{watched.name}' were not sent from {seconds(first)} to "
+                    f"requests of '{monitored.name}' were not sent from {seconds(first)} to "
                     f"{seconds(last)}: {reason}"
                 )
-        if (counts or check.flow is not None) and not watched.log.sent(self._period):
+        if (counts or check.flow is not None) and not monitored.log.sent(self._period):
             to = "" if check.service is None else f" to '{check.service}'"
-            return f"no request{self._of(watched)} was sent{to} in the window"
+            return f"no request{self._format_flow_suffix(monitored)} was sent{to} in the window"
         return ""
 
-    def _may_be_broken(self, watched: WatchedFlow) -> bool:
-        """True if a limit is exceeded in case all missed requests have failed."""
-        check, period, interval = self.check, self._period, watched.flow.rate.interval
-        log = watched.log.at_worst()
-        counts_breaks = check.broken_connections is not None and watched.flow.connections == "kept"
-        if counts_breaks or not watched.log.sent(period):
+    def _may_exceed_limit(self, monitored: MonitoredFlow) -> bool:
+        """Return True if a limit would be exceeded had all unmeasured requests failed."""
+        check, period, interval = self.check, self._period, monitored.flow.rate.interval
+        log = monitored.log.build_worst_case_log()
+        counts_breaks = (
+            check.broken_connections is not None and monitored.flow.connections == "kept"
+        )
+        if counts_breaks or not monitored.log.sent(period):
             return True
         if check.max_downtime is not None:
             series = FailureSeries(log, interval, check.max_downtime)
@@ -283,13 +293,18 @@ class Available(AlwaysChecker):
         return any(_percentile(log.latencies(period), percent) > most for percent, most in limits)
 
     def describe(self) -> None:
-        """Name each limit with its worst value; `measured` and `margin` are those of the last."""
-        readings = list(self._readings())
-        parts = [reading.words for reading in readings]
-        self.message = ", ".join(parts) or self.missing() or "nothing was asked for"
+        """Set the result message to the worst value observed for each limit.
+
+        `measured` and `margin` are taken from the last limit.
+        """
+        readings = list(self._compute_worst_measurements())
+        parts = [reading.description for reading in readings]
+        self.message = (
+            ", ".join(parts) or self.explain_insufficient_data() or "no limit was specified"
+        )
         if readings:
             self.measured, self.margin = readings[-1].measured, readings[-1].margin
-        if self._latencies and not self._has_capacity():
+        if self._latencies and not self._has_capacity_limit():
             self.message += f"; {NO_CAPACITY}"
 
     def outcome(self) -> ExpectationResult:
@@ -306,103 +321,126 @@ class Available(AlwaysChecker):
                 return replace(outcome, waited=self.measured)
         if self.verdict == "undecided" or self.measured is not None or not self._latencies:
             return outcome
-        return replace(outcome, waited=max(one.flow.timeout for one in self._flows) / 1e9)
+        return replace(
+            outcome, waited=max(flow.flow.timeout for flow in self._evaluated_flows) / 1e9
+        )
 
-    def _has_capacity(self) -> bool:
-        """True if a service on the way of the requests has a `capacity`."""
+    def _has_capacity_limit(self) -> bool:
+        """Return True if any service that handles the requests has a `capacity` limit."""
         view, period = self.view, self._period
-        entered = [name for one in self._flows for name in view.requests.services(one.name, period)]
-        applications = map(view.applications.get, called_services(view, entered))
-        return any(one is not None and one.capacity is not None for one in applications)
+        entered = [
+            name
+            for flow in self._evaluated_flows
+            for name in view.requests.services(flow.name, period)
+        ]
+        applications = map(view.applications.get, find_called_services(view, entered))
+        return any(
+            application is not None and application.capacity is not None
+            for application in applications
+        )
 
-    def _readings(self) -> Iterator[Reading]:
-        """Yield a reading for each limit, from the flow that is worst in it."""
-        check, flows, period = self.check, self._flows, self._period
+    def _compute_worst_measurements(self) -> Iterator[Measurement]:
+        """Yield the worst measurement across all traffic flows for each configured limit."""
+        check, flows, period = self.check, self._evaluated_flows, self._period
         if check.max_downtime is not None:
-            yield self._longest_downtime(check.max_downtime, flows)
+            yield self._measure_longest_downtime(check.max_downtime, flows)
         match check.min:
             case int(count):
-                yield self._lowest_count(count)
+                yield self._measure_min_healthy_count(count)
             case Portion(millionths):
-                yield self._lowest_share(millionths)
+                yield self._measure_min_healthy_share(millionths)
         if check.broken_connections is not None:
             limit = check.broken_connections
-            yield self._most("broken connection", lambda log: log.broken(period), limit, flows)
+            yield self._measure_max_count(
+                "broken connection", lambda log: log.broken(period), limit, flows
+            )
         match check.failed_requests:
             case int(limit):
-                yield self._most("failed request", lambda log: log.failed(period), limit, flows)
+                yield self._measure_max_count(
+                    "failed request", lambda log: log.failed(period), limit, flows
+                )
             case Portion(millionths) if self._is_finished:
-                if used := [one for one in flows if one.log.sent(period)]:
-                    yield self._highest_share(millionths, used)
-        measured = [one for one in flows if self._latencies.get(one.name)]
+                if used := [flow for flow in flows if flow.log.sent(period)]:
+                    yield self._measure_max_failure_rate(millionths, used)
+        measured = [flow for flow in flows if self._latencies.get(flow.name)]
         for percent, limit in check.latency.limits.items() if check.latency and measured else ():
-            yield self._highest_latency(percent, limit, measured)
+            yield self._measure_max_latency(percent, limit, measured)
 
-    def _longest_downtime(self, limit: Duration, flows: list[WatchedFlow]) -> Reading:
+    def _measure_longest_downtime(self, limit: Duration, flows: list[MonitoredFlow]) -> Measurement:
         longest, cause = self._downtime.longest, self._downtime.cause
         cause = f" because {cause}" if cause else ""
-        for one in flows:
-            if one.failures.longest > longest:
-                longest = one.failures.longest
-                cause = f" for '{one.name}'" if len(flows) > 1 else ""
+        for flow in flows:
+            if flow.failures.longest > longest:
+                longest = flow.failures.longest
+                cause = f" for '{flow.name}'" if len(flows) > 1 else ""
         margin = limit - longest
-        limits = f"at most {format_limit(limit)}, margin {seconds(margin)}"
-        words = f"down for {seconds(longest)}{cause} ({limits})"
-        return Reading(margin < 0, longest / 1e9, margin / 1e9, words)
+        limits = f"at most {format_duration_limit(limit)}, margin {seconds(margin)}"
+        description = f"down for {seconds(longest)}{cause} ({limits})"
+        return Measurement(margin < 0, longest / 1e9, margin / 1e9, description)
 
-    def _lowest_count(self, least: int) -> Reading:
-        margin = self._lowest - least
+    def _measure_min_healthy_count(self, minimum: int) -> Measurement:
+        margin = self._lowest - minimum
         found = f"{plural(self._lowest, 'healthy task')} at {seconds(self._lowest_at)}"
-        words = f"{found} (at least {least}, margin {margin})"
-        return Reading(margin < 0, float(self._lowest), float(margin), words)
+        description = f"{found} (at least {minimum}, margin {margin})"
+        return Measurement(margin < 0, float(self._lowest), float(margin), description)
 
-    def _lowest_share(self, least: int) -> Reading:
-        margin = self._lowest - least
+    def _measure_min_healthy_share(self, minimum: int) -> Measurement:
+        margin = self._lowest - minimum
         at = f" at {seconds(self._lowest_at)}" if self._lowest < WHOLE else ""
-        limits = f"at least {_percent(least)}, margin {_percent(margin)}"
-        words = f"{_percent(self._lowest)}{at} ({limits})"
-        return Reading(margin < 0, self._lowest / 1e4, margin / 1e4, words)
+        limits = f"at least {_format_percent(minimum)}, margin {_format_percent(margin)}"
+        description = f"{_format_percent(self._lowest)}{at} ({limits})"
+        return Measurement(margin < 0, self._lowest / 1e4, margin / 1e4, description)
 
-    def _most(
-        self, what: str, count: Callable[[RequestLog], int], limit: int, flows: list[WatchedFlow]
-    ) -> Reading:
-        worst = max(flows, key=lambda one: count(one.log), default=None)
+    def _measure_max_count(
+        self, noun: str, count: Callable[[RequestLog], int], limit: int, flows: list[MonitoredFlow]
+    ) -> Measurement:
+        worst = max(flows, key=lambda flow: count(flow.log), default=None)
         most = 0 if worst is None else count(worst.log)
-        of = self._of(worst) if worst is not None and most else ""
-        words = f"{plural(most, what)}{of} (at most {limit})"
-        return Reading(most > limit, float(most), float(limit - most), words)
+        of = self._format_flow_suffix(worst) if worst is not None and most else ""
+        description = f"{plural(most, noun)}{of} (at most {limit})"
+        return Measurement(most > limit, float(most), float(limit - most), description)
 
-    def _highest_share(self, limit: int, flows: list[WatchedFlow]) -> Reading:
+    def _measure_max_failure_rate(self, limit: int, flows: list[MonitoredFlow]) -> Measurement:
         period = self._period
-        worst = max(flows, key=lambda one: one.log.failed(period) / one.log.sent(period))
+        worst = max(flows, key=lambda flow: flow.log.failed(period) / flow.log.sent(period))
         failed, sent = worst.log.failed(period), worst.log.sent(period)
         percent = 100 * failed / sent
-        words = f"{failed} of {plural(sent, 'request')}{self._of(worst) if failed else ''} failed"
-        words += f" ({percent:.3g}%, at most {write_share(limit)})"
+        suffix = self._format_flow_suffix(worst) if failed else ""
+        description = f"{failed} of {plural(sent, 'request')}{suffix} failed"
+        description += f" ({percent:.3g}%, at most {format_percentage(limit)})"
         is_broken = not self.partial and failed * WHOLE > limit * (sent + worst.log.missed(period))
-        return Reading(is_broken, percent, limit / 1e4 - percent, words)
+        return Measurement(is_broken, percent, limit / 1e4 - percent, description)
 
-    def _highest_latency(self, percent: int, limit: Duration, flows: list[WatchedFlow]) -> Reading:
-        worst = max(flows, key=lambda one: _percentile(self._latencies[one.name], percent))
+    def _measure_max_latency(
+        self, percent: int, limit: Duration, flows: list[MonitoredFlow]
+    ) -> Measurement:
+        worst = max(flows, key=lambda flow: _percentile(self._latencies[flow.name], percent))
         latencies = self._latencies[worst.name]
         value = _percentile(latencies, percent)
         at_best = [0] * worst.log.missed(self._period) + latencies
         is_broken = not self.partial and _percentile(at_best, percent) > limit
-        name, bound = f"p{percent} of latencies{self._of(worst)}", f"at most {format_limit(limit)}"
+        name, bound = (
+            f"p{percent} of latencies{self._format_flow_suffix(worst)}",
+            f"at most {format_duration_limit(limit)}",
+        )
         if value == FAILED:
             failed = f"{latencies.count(FAILED)} of {plural(len(latencies), 'request')} failed"
-            return Reading(is_broken, None, None, f"{name} is too slow, since {failed} ({bound})")
-        words = f"{name} {format_limit(value)} ({bound})"
-        return Reading(is_broken, value / 1e9, (limit - value) / 1e9, words)
+            return Measurement(
+                is_broken, None, None, f"{name} exceeds the limit, because {failed} ({bound})"
+            )
+        description = f"{name} {format_duration_limit(value)} ({bound})"
+        return Measurement(is_broken, value / 1e9, (limit - value) / 1e9, description)
 
-    def _of(self, watched: WatchedFlow) -> str:
-        """Return words that name a flow if there are several."""
-        return f" of '{watched.name}'" if len(self._flows) > 1 else ""
+    def _format_flow_suffix(self, monitored: MonitoredFlow) -> str:
+        """Return ` of 'NAME'` if there are several flows, otherwise an empty string."""
+        return f" of '{monitored.name}'" if len(self._evaluated_flows) > 1 else ""
 
 
 def _percentile(ascending: list[Duration], percent: int) -> Duration:
-    return ascending[-(-len(ascending) * percent // 100) - 1]
+    """Return a percentile of sorted values, by the nearest-rank method."""
+    rank = (len(ascending) * percent + 99) // 100
+    return ascending[rank - 1]
 
 
-def _percent(millionths: int) -> str:
+def _format_percent(millionths: int) -> str:
     return f"{millionths / 1e4:.1f}".removesuffix(".0") + "%"

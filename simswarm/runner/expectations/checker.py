@@ -1,10 +1,10 @@
-"""Checkers decide whether an expectation holds. They see the cluster whenever it changes.
+"""Base classes of the checkers, which evaluate an expectation whenever the cluster changes.
 
-    open ──observe…──> pass | fail | undecided      a checker may measure on after its verdict
+    open ──observe…──> pass | fail | undecided      measuring may continue after the verdict
 
-An `EventuallyChecker` waits until something becomes true in time, an `AlwaysChecker` watches that
-it remains true in a window. If a majority of the managers has lost its disks, an expectation that
-isn't met in time is undecided, since no protocol could meet it.
+An `EventuallyChecker` requires a condition to become true by a deadline, and an `AlwaysChecker`
+requires it to remain true during a window. If a majority of the managers have lost their disks,
+an expectation that isn't met in time is undecided, since no protocol could meet it.
 
 Invariants:
     I1. A verdict is given once; `measured` and `margin` may be filled in later. At the end of the
@@ -13,7 +13,7 @@ Invariants:
     I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
         was exceeded in that part is still a failure.
 
-Not here: the expectations (`checks.py`), when checkers run (`monitor.py`).
+The concrete checkers are in `checks.py`, and `monitor.py` schedules them.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Any, Literal, TypeAlias
 
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.moments import Moment, Window
+from simswarm.scenario.grammar.moments import AfterEvent, Moment, Window
 from simswarm.scenario.model.expect import Always, Availability, Expectation, Running
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value, replace
@@ -33,8 +33,10 @@ Measured: TypeAlias = float | int | str | bool | None
 
 
 AFFECTED_BY_PAST_FAULTS = ("availability", "placement", "raft", "spread")
-"""Expectations that an earlier fault of the host can still affect after it has ended."""
-FIRST_DEPLOY_HINT = "the first deploy had not finished: add `begin: converged` to leave it out"
+"""The kinds of expectation that a fault of the Docker host can affect even after the fault has
+ended.
+"""
+FIRST_DEPLOY_HINT = "the first deploy had not finished: add `begin: converged` to exclude it"
 SEEN_BY = {
     "availability": "engines",
     "converged": "both",
@@ -53,7 +55,7 @@ class ExpectationResult(Value, frozen=True):
     at: Instant | None
     measured: Measured
     margin: float | None
-    """The distance of `measured` from its limit; None if there is no limit."""
+    """The distance of `measured` from its limit, or None if there is no limit."""
     message: str
     line: int
     seen_by: str = ""
@@ -61,11 +63,11 @@ class ExpectationResult(Value, frozen=True):
     waited: float | None = None
     """A lower bound in seconds for a time that was still unknown when the run ended."""
     partial: bool = False
-    """True if the run ended too early, so that `measured` and `margin` are at best of a part."""
+    """True if the run ended early, so `measured` and `margin` cover only part of the window."""
 
 
 class ExpectationChecker:
-    """Base of all checkers."""
+    """The base class of checkers, each of which evaluates one expectation of a scenario."""
 
     verdict: Verdict | None = None
     at: Instant | None = None
@@ -81,7 +83,7 @@ class ExpectationChecker:
     interruption = ""
     """The reason why the run was stopped before its end, if it was."""
     is_overruled = False
-    """True if a premise didn't hold, so that nothing was measured."""
+    """True if the verdict was overridden because a precondition of the check wasn't met."""
 
     def __init__(
         self, view: ClusterView, resolver: Resolver, expectation: Expectation, name: str
@@ -93,45 +95,51 @@ class ExpectationChecker:
         self.name = name
 
     def observe(self, now: Instant) -> None:
-        """Evaluate the expectation: the cluster has changed, or one of `wakeup_times` has come."""
+        """Evaluate the expectation, after a cluster state change or at a scheduled wake-up time."""
         raise NotImplementedError
 
     def finish(self, now: Instant) -> None:
         """Give a verdict at the end of the run, if there is none yet."""
         raise NotImplementedError
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Return the known times at which to evaluate even if nothing changes."""
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
+        """Return the times at which the check must run even if the cluster state doesn't change."""
         raise NotImplementedError
 
-    def required_until(self) -> Instant | None:
+    def get_required_end_time(self) -> Instant | None:
         """Return the time until which the run must continue for this checker, if known."""
         raise NotImplementedError
 
-    def extension(self) -> Duration | None:
-        """Return None if the run may end. Otherwise it goes on as if the swarm hadn't converged,
-        and may exceed the limit for that by the time returned."""
+    def get_extra_run_time(self) -> Duration | None:
+        """Return the extra run time that this checker needs, or None if the run may end now.
+
+        The run then continues as if the swarm hadn't converged, and its time limit for convergence
+        is extended by the returned duration.
+        """
         return None
 
     def is_measuring(self) -> bool:
-        """Return True if the checker measures a time that a longer run could still reveal."""
+        """Return True if a longer run could complete a duration that is still being measured."""
         return False
 
-    def requests_under_way(self, end_of_run: Instant) -> int:
-        """Count the requests whose outcomes are still needed if the run ends at this time."""
+    def count_in_flight_requests(self, end_of_run: Instant) -> int:
+        """Count the in-flight requests that the verdict depends on if the run ends at this time."""
         return 0
 
-    def interrupt(self, why: str) -> None:
-        """Note that the run is stopped before its end; decide `undecided` if still open."""
-        self.interruption = why
+    def interrupt(self, reason: str) -> None:
+        """Record that the run was interrupted; the verdict becomes `undecided` if none is set."""
+        self.interruption = reason
         if self.verdict is None:
             self.partial = True
-            self.decide("undecided", None, why)
+            self.decide("undecided", None, reason)
 
     def decide(self, verdict: Verdict, at: Instant | None, message: str) -> None:
-        """Set the verdict. In a live run, a failure after a fault of the host is undecided, since
-        the fault may be its cause."""
-        assert self.verdict is None, "a verdict is given once"
+        """Set the verdict.
+
+        In a live run, a failure that follows a host fault is undecided, since the fault may have
+        caused it.
+        """
+        assert self.verdict is None, "the verdict has already been set"
         if verdict == "fail":
             is_affected = self.expectation.kind in AFFECTED_BY_PAST_FAULTS
             self.possible_cause = self.view.past_host_fault if is_affected else self.view.host_fault
@@ -139,18 +147,21 @@ class ExpectationChecker:
         self.at = at
         self.message = message
 
-    def never_began(self, start: Moment | Window | None) -> bool:
-        """Decide `undecided` and return True if the event that starts the check never fired."""
-        missing = self.view.event_times.missing(start)
+    def decide_if_never_started(self, start: Moment | Window | None) -> bool:
+        """Set the verdict to `undecided` if the event that starts the check never fired.
+
+        Return True if the verdict was set.
+        """
+        missing = self.view.event_times.find_awaited_event(start)
         if missing is not None:
             self.decide("undecided", None, f"event '{missing}' never fired")
         return missing is not None
 
     def overrule(self, verdict: Verdict, message: str) -> None:
-        """Replace the verdict and drop the measured value, because a premise didn't hold."""
+        """Override the verdict and discard the measurement, because a precondition wasn't met."""
         view = self.view
         self.possible_cause = (
-            view.past_host_fault or view.unrecoverable() if verdict == "fail" else ""
+            view.past_host_fault or view.explain_unrecoverable() if verdict == "fail" else ""
         )
         self.verdict = "undecided" if self.possible_cause else verdict
         self.message = message
@@ -159,8 +170,8 @@ class ExpectationChecker:
         self.is_overruled = True
 
     def outcome(self) -> ExpectationResult:
-        """Return the result."""
-        assert self.verdict is not None, "not decided yet"
+        """Return the expectation's verdict and measurements as an `ExpectationResult`."""
+        assert self.verdict is not None, "the expectation has no verdict yet"
         kind = self.expectation.kind
         possible_cause = f"perhaps because {self.possible_cause}" if self.possible_cause else ""
         return ExpectationResult(
@@ -178,14 +189,15 @@ class ExpectationChecker:
 
 
 class EventuallyChecker(ExpectationChecker):
-    """Checks that something becomes true within a time after a moment (default: by the end)."""
+    """Checks that a condition becomes true by a deadline (default: the end of the run)."""
 
     stable_for: Duration = 0
-    """The decision may take this long after the deadline (a span that must stay stable)."""
+    """The time for which the condition must stay true; it may delay the verdict past the deadline.
+    """
     _start: Instant | None = None
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Return the time at which it became true and the start of a message; None if false."""
+        """Return the time at which the condition became true and a message prefix, or None."""
         raise NotImplementedError
 
     def describe_failure(self) -> str:
@@ -194,46 +206,53 @@ class EventuallyChecker(ExpectationChecker):
 
     @property
     def start(self) -> Instant | None:
-        """The time from which the deadline counts, if known."""
+        """The time from which the deadline is measured, or None if it is not known yet."""
         if self._start is None:
-            self._start = self.view.event_times.moment(self.check.after)
+            self._start = self.view.event_times.resolve_time(self.check.after)
         return self._start
 
     @property
     def deadline(self) -> Instant | None:
-        """The time by which it must have come true, if known and given."""
+        """The time by which the condition must be true, or None if unknown or unlimited."""
         start, within = self.start, self.check.within
         return None if start is None or within is None else start + within
 
     def observe(self, now: Instant) -> None:
-        """Decide once it is true or the deadline has passed. A late success is still measured."""
+        """Set the verdict when the condition becomes true or the deadline passes.
+
+        If the condition becomes true after the deadline, the elapsed time is still recorded.
+        """
         start = self.start
         if start is None or now < start or isinstance(self.measured, float):
             return
         found = self.evaluate(start, now)
         if found is not None:
-            self._on_true(*found)
+            self._on_condition_met(*found)
         elif self.verdict is None and self.is_late(now):
-            self.give_up(now)
+            self.on_deadline_missed(now)
 
     def finish(self, now: Instant) -> None:
-        """Fail if it is still false, unless the run ended before the start or the deadline."""
-        if self.verdict is not None or self.never_began(self.check.after):
+        """Fail if the condition is still false, unless the run ended too early to decide."""
+        if self.verdict is not None or self.decide_if_never_started(self.check.after):
             return
         if self.deadline is not None and now < self.deadline:
-            self.end_early(now, f"the {format_limit(self.check.within)} were over")
+            after = self.check.after
+            is_from_event = isinstance(after, AfterEvent) and not after.delay
+            origin = "the event" if is_from_event else "the start of the check"
+            limit = format_duration_limit(self.check.within)
+            self.decide_run_ended_early(now, f"the deadline, {limit} after {origin}")
         elif self.start is not None and now < self.start:
-            self.end_early(now, f"the check began, at {seconds(self.start)}")
+            self.decide_run_ended_early(now, f"the check began, at {seconds(self.start)}")
         else:
-            self.give_up(now)
+            self.on_deadline_missed(now)
 
-    def end_early(self, now: Instant, what: str) -> None:
-        """Decide `undecided`, because the run ended before `what` happened."""
+    def decide_run_ended_early(self, now: Instant, awaited_event: str) -> None:
+        """Set the verdict to `undecided` because the run ended before the awaited event."""
         self.partial = True
-        self.decide("undecided", now, f"the run ended before {what}")
+        self.decide("undecided", now, f"the run ended before {awaited_event}")
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Return the start, and the time when the deadline is over."""
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
+        """Return the start time, and the times just after the deadline and the stability period."""
         start = self.start
         if start is None:
             return ()
@@ -242,18 +261,18 @@ class EventuallyChecker(ExpectationChecker):
             return (start,)
         return start, deadline + 1, deadline + 1 + self.stable_for
 
-    def required_until(self) -> Instant | None:
-        """Return the deadline, or the start if there is none."""
+    def get_required_end_time(self) -> Instant | None:
+        """Return the time until which the run must last: the deadline, or else the start time."""
         if self.verdict is not None:
             return None
         return self.start if self.deadline is None else self.deadline + self.stable_for
 
     def is_measuring(self) -> bool:
-        """Return True from the start until the expected state is reached, however late."""
+        """Return True if the check has started and the condition hasn't become true yet."""
         return self.start is not None and self.measured is None and self.verdict in (None, "fail")
 
     def outcome(self) -> ExpectationResult:
-        """Return the result; if it did not come true, with a lower bound for the time."""
+        """Return the result, with a lower bound for the time if the condition never became true."""
         outcome, start = super().outcome(), self.start
         if self.measured is not None or start is None or self.is_overruled:
             return outcome
@@ -264,31 +283,33 @@ class EventuallyChecker(ExpectationChecker):
         return replace(outcome, waited=max(0, end - self.stable_for - start) / 1e9)
 
     def is_late(self, now: Instant) -> bool:
-        """True if the deadline has passed; the deadline itself is still in time."""
+        """Return True if `now` is strictly after the deadline."""
         return self.deadline is not None and now > self.deadline
 
-    def _on_true(self, at: Instant, what: str) -> None:
-        """Compare the time at which it became true with the deadline."""
+    def _on_condition_met(self, at: Instant, prefix: str) -> None:
+        """Compare the time at which the condition became true with the deadline."""
         start, within = self.start, self.check.within
         assert start is not None
-        took = at - start
-        self.measured = took / 1e9
-        message = f"{what}{seconds(took)}"
+        elapsed = at - start
+        self.measured = elapsed / 1e9
+        message = f"{prefix}{seconds(elapsed)}"
         if within is not None:
-            self.margin = (within - took) / 1e9
-            message += f" (within {format_limit(within)}, margin {seconds(within - took)})"
+            self.margin = (within - elapsed) / 1e9
+            message += (
+                f" (within {format_duration_limit(within)}, margin {seconds(within - elapsed)})"
+            )
         if self.verdict is None:
-            self.decide("fail" if within is not None and took > within else "pass", at, message)
+            self.decide("fail" if within is not None and elapsed > within else "pass", at, message)
         else:
             self.message = message
 
-    def give_up(self, now: Instant) -> None:
-        """Fail: the deadline has passed (or the run has ended) and it did not come true."""
+    def on_deadline_missed(self, now: Instant) -> None:
+        """Set the verdict to `fail`, or to `undecided` if quorum was permanently lost."""
         within = self.check.within
-        limit = "by the end" if within is None else f"within {format_limit(within)}"
+        limit = "by the end" if within is None else f"within {format_duration_limit(within)}"
         message = f"{self.describe_failure()} {limit}"
         deadline = now if self.deadline is None else min(now, self.deadline)
-        why = self.view.unrecoverable()
+        why = self.view.explain_unrecoverable()
         if why:
             self.decide("undecided", deadline, f"{why} ({message})")
         else:
@@ -296,7 +317,7 @@ class EventuallyChecker(ExpectationChecker):
 
 
 class AlwaysChecker(ExpectationChecker):
-    """Checks that something stays true during a window (by default the whole run).
+    """Checks that a condition stays true during a window (by default the whole run).
 
     The first instant of a window belongs to it, the last one doesn't, unless the window ends
     with the run.
@@ -311,28 +332,28 @@ class AlwaysChecker(ExpectationChecker):
         raise NotImplementedError
 
     def close(self, now: Instant) -> None:
-        """End the window."""
+        """Handle the end of the expectation's time window."""
 
     def is_broken(self) -> bool:
-        """True if a limit has been exceeded so far."""
+        """Return True if a limit has been exceeded so far."""
         return False
 
-    def missing(self) -> str:
-        """Return the reason why a limit that holds so far can't be judged, or an empty string."""
+    def explain_insufficient_data(self) -> str:
+        """Explain why the collected data is insufficient for a verdict; empty if it suffices."""
         return ""
 
     def describe(self) -> None:
-        """Set `measured`, `margin` and `message`."""
+        """Update the result fields `measured`, `margin` and `message` from the observations."""
 
     @property
     def window(self) -> Window | None:
-        """The window in which it must be true."""
+        """The window during which the expectation must hold."""
         window: Window | None = self.check.during
         return window
 
     @property
     def span(self) -> tuple[Instant | None, Instant | None]:
-        """The start and end of the window, as far as known."""
+        """The start and end times of the window; each is None while it is unknown."""
         return self.view.event_times.window(self.window)
 
     def observe(self, now: Instant) -> None:
@@ -343,21 +364,27 @@ class AlwaysChecker(ExpectationChecker):
                 self.decide("fail", now, "")
             if self.verdict == "fail" and self.at == now and self._is_first_deploy(now):
                 self._failed_in_first_deploy = True
-        elif self.has_evaluated and self._is_over(now):
+        elif self.has_evaluated and self._has_window_closed(now):
             self.close(now)
 
     def finish(self, now: Instant) -> None:
         """Pass if the whole window was evaluated and no limit was exceeded."""
-        why_partial = self._why_partial(now)
+        why_partial = self._explain_partial_measurement(now)
         self.partial = bool(why_partial)
         if not self.has_evaluated:
-            if self.verdict is None and not self.never_began(self.window):
-                self.decide("undecided", None, why_partial or "nothing to look at in the window")
+            if self.verdict is None and not self.decide_if_never_started(self.window):
+                self.decide(
+                    "undecided", None, why_partial or "there was nothing to measure in the window"
+                )
             return
         if self.verdict is None and self.partial and not self.is_broken():
             self.decide("undecided", None, why_partial)
         self.close(now)
-        if self.verdict is None and not self.is_broken() and (missing := self.missing()):
+        if (
+            self.verdict is None
+            and not self.is_broken()
+            and (missing := self.explain_insufficient_data())
+        ):
             self.decide("undecided", None, missing)
             return
         if self.verdict is None:
@@ -369,7 +396,7 @@ class AlwaysChecker(ExpectationChecker):
             self.message += f"; {FIRST_DEPLOY_HINT}"
 
     def _is_first_deploy(self, now: Instant) -> bool:
-        """Return True if the window began with the run, and its service is still starting."""
+        """Return True if the window opened at t = 0 and the service is still being deployed."""
         starting = self.view.starting_services
         if not starting or self.span[0] != 0:
             return False
@@ -383,52 +410,52 @@ class AlwaysChecker(ExpectationChecker):
                 return now == 0 and any(path.parts[0] == "services" for path in condition.paths)
         return False
 
-    def _why_partial(self, now: Instant) -> str:
+    def _explain_partial_measurement(self, now: Instant) -> str:
         """Return the reason why a part of the window wasn't measured, or an empty string."""
         times = self.view.event_times
-        end = times.planned_end(self.window)
+        end = times.get_planned_end(self.window)
         if self.interruption and (self.partial or end is None or now < end):
             return self.interruption
-        if (event := times.missing(self.window)) is not None:
+        if (event := times.find_awaited_event(self.window)) is not None:
             return f"event '{event}' never fired"
         if end is not None and now < end:
-            return f"the run ended {format_limit(end - now)} before the window did"
-        if count := self.requests_under_way(now):
-            return f"the run ended with {plural(count, 'request')} of the window under way"
+            return f"the run ended {format_duration_limit(end - now)} before the window did"
+        if count := self.count_in_flight_requests(now):
+            return f"the run ended with {plural(count, 'request')} from the window still in flight"
         return ""
 
     def is_open(self, now: Instant) -> bool:
-        """True if this instant lies in the window."""
+        """Return True if the time `now` lies within the expectation's window."""
         start, end = self.span
-        return start is not None and start <= now and self._is_before(end, now)
+        return start is not None and start <= now and self._is_before_window_end(end, now)
 
-    def _is_before(self, end: Instant | None, now: Instant) -> bool:
+    def _is_before_window_end(self, end: Instant | None, now: Instant) -> bool:
         if end is None or now < end:
             return True
         return now == end and self.view.event_times.ends_with_run(self.window)
 
-    def _is_over(self, now: Instant) -> bool:
-        """True if the window has been closed before the run ends."""
+    def _has_window_closed(self, now: Instant) -> bool:
+        """Return True if the expectation's window ended before the end of the run."""
         ends_with_run = self.view.event_times.ends_with_run(self.window)
-        return not ends_with_run and not self._is_before(self.span[1], now)
+        return not ends_with_run and not self._is_before_window_end(self.span[1], now)
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Return both ends of the window."""
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
+        """Return the start and end times of the window, at which the check must run."""
         return tuple(instant for instant in self.span if instant is not None)
 
-    def required_until(self) -> Instant | None:
-        """Return the end of the window, unless that is the end of the run.
+    def get_required_end_time(self) -> Instant | None:
+        """Return the time until which the run must last, which is the window's scheduled end.
 
         A failure doesn't shorten the run: the measured value is that of the whole window.
         """
-        return self.view.event_times.planned_end(self.window)
+        return self.view.event_times.get_planned_end(self.window)
 
 
 def seconds(span: Duration) -> str:
-    """Format a measured span: `14.2 s`."""
+    """Format a measured duration, such as `14.2 s`."""
     return f"{span / 1e9:.1f} s"
 
 
-def format_limit(span: Duration) -> str:
-    """Format a span from the file: `25 s`, `1.5 s`, `300 ms`."""
+def format_duration_limit(span: Duration) -> str:
+    """Format a configured duration, such as `25 s`, `1.5 s` or `300 ms`."""
     return f"{span / 1e6:g} ms" if 0 < span < 1_000_000_000 else f"{span / 1e9:g} s"

@@ -1,11 +1,11 @@
-"""One checker for each kind of expectation, and `CHECKERS` to find it.
+"""Implements a checker for each kind of expectation; `CHECKERS` maps kinds to checker classes.
 
 `running`, `spread`, `placement` and `exposure` measure one number and compare it with bounds:
 throughout a window, by a deadline, or at the end of the run. They count tasks that are committed as
 running, or (`seen_by: engines`) healthy containers that really run. Behind a partition the two
 differ.
 
-Not here: `availability`, `converged` and `data_kept`, which have modules of their own.
+`availability`, `converged` and `data_kept` are implemented in their own modules.
 """
 
 from __future__ import annotations
@@ -14,26 +14,26 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
-from simswarm.runner.expectations.availability import Available
+from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     EventuallyChecker,
     ExpectationChecker,
     seconds,
 )
-from simswarm.runner.expectations.converged import Converged
-from simswarm.runner.expectations.data_kept import DataKept
-from simswarm.runner.state.gossip_tables import first_difference
+from simswarm.runner.expectations.converged import ConvergedChecker
+from simswarm.runner.expectations.data_kept import DataKeptChecker
+from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.targets import Resolver
-from simswarm.runner.state.variables import snapshot, update_word
+from simswarm.runner.state.variables import build_variables, format_update_state
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.model.image_names import tagged
+from simswarm.swarm.model.image_names import normalize_image_reference
 from simswarm.swarm.model.specs import Availability
 
 
@@ -41,17 +41,19 @@ def build_checkers(
     expectations: Sequence[model.Expectation], view: ClusterView, resolver: Resolver
 ) -> list[ExpectationChecker]:
     """Return a checker for each expectation, in file order."""
-    found = []
-    for one, name in zip(expectations, model.expectation_names(expectations), strict=True):
-        kind = CHECKERS[one.kind]
-        if kind is StaysInBounds and not is_held(one.check):
-            kind = ReachesBounds
-        found.append(kind(view, resolver, one, name))
-    return found
+    checkers = []
+    for expectation, name in zip(
+        expectations, model.derive_expectation_names(expectations), strict=True
+    ):
+        checker_class = CHECKERS[expectation.kind]
+        if checker_class is StaysInBoundsChecker and not must_stay_in_bounds(expectation.check):
+            checker_class = ReachesBoundsChecker
+        checkers.append(checker_class(view, resolver, expectation, name))
+    return checkers
 
 
-def is_held(check: model.Check) -> bool:
-    """True if a count must stay within its bounds, False if it must reach them in time."""
+def must_stay_in_bounds(check: model.Check) -> bool:
+    """Return True if a count must stay within its bounds, False if it must reach them in time."""
     timing = (getattr(check, "after", None), getattr(check, "within", None))
     return getattr(check, "during", None) is not None or timing == (None, None)
 
@@ -59,11 +61,11 @@ def is_held(check: model.Check) -> bool:
 # ── numbers with bounds ──────────────────────────────────────────────────────────────────────
 
 
-def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
-    """Return the number that an expectation limits; None if there is nothing to measure."""
+def measure_count(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
+    """Return the current value of the count that an expectation checks, or None if undefined."""
     match check:
         case model.Running(service=service, image=name):
-            image = None if name is None else tagged(name)
+            image = None if name is None else normalize_image_reference(name)
             if check.seen_by == "engines":
                 return view.truth.count(service, image)
             known = view.committed.services_by_name.get(service)
@@ -74,11 +76,11 @@ def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
             counts = known.images.items()
             return sum(count for actual, count in counts if runs_image(actual, image))
         case model.Spread():
-            return _imbalance(check, view)
+            return _compute_imbalance(check, view)
         case model.Placement():
             allowed = None if check.only is None else resolver.nodes(check.only)
             banned = () if check.never is None else resolver.nodes(check.never)
-            running = _running_by_node(check, view)
+            running = _count_running_by_node(check, view)
             return sum(
                 count
                 for id, count in running.items()
@@ -91,23 +93,30 @@ def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
             secret_holders: Iterable[str] = view.truth.secret_holders.get(key, ())
             allowed = resolver.nodes(check.only) if secret_holders else ()
             return sum(name not in allowed for name in secret_holders)
-    raise AssertionError("this kind of expectation measures no number")
+    raise AssertionError("this kind of expectation has no count to measure")
 
 
-def _running_by_node(check: model.Spread | model.Placement, view: ClusterView) -> dict[str, int]:
-    """Return the running tasks of a service by id of their node."""
+def _count_running_by_node(
+    check: model.Spread | model.Placement, view: ClusterView
+) -> dict[str, int]:
+    """Return the number of a service's running tasks on each node, keyed by node id."""
     if check.seen_by == "engines":
         nodes = view.committed.nodes.items()
-        found = {id: view.truth.healthy_on(check.service, one.node.name) for id, one in nodes}
-        return {id: count for id, count in found.items() if count}
+        counts = {
+            id: view.truth.count_healthy_on_node(check.service, facts.node.name)
+            for id, facts in nodes
+        }
+        return {id: count for id, count in counts.items() if count}
     service = view.committed.services_by_name.get(check.service)
     return {} if service is None else service.per_node
 
 
-def _imbalance(check: model.Spread, view: ClusterView) -> int | None:
-    """Return the largest difference in running tasks between nodes, or between values of a label.
-    Only nodes that are up and active count."""
-    running = _running_by_node(check, view)
+def _compute_imbalance(check: model.Spread, view: ClusterView) -> int | None:
+    """Return the largest difference in running tasks between nodes, or between label values.
+
+    Only nodes that are up and active are counted.
+    """
+    running = _count_running_by_node(check, view)
     by = check.by
     counts: dict[str, int] = {}
     for id, known in view.committed.nodes.items():
@@ -122,30 +131,32 @@ def _imbalance(check: model.Spread, view: ClusterView) -> int | None:
     return max(counts.values()) - min(counts.values()) if counts else None
 
 
-def bounds(check: Any) -> model.Bounds:
-    """Return the bounds of an expectation."""
+def get_bounds(check: Any) -> model.Bounds:
+    """Return the lower and upper bounds that an expectation sets for its count."""
     if isinstance(check, model.Running):
-        return model.bounds_of(check)
+        return model.get_task_count_bounds(check)
     return model.Bounds(None, check.max_difference if isinstance(check, model.Spread) else 0)
 
 
-class ReachesBounds(EventuallyChecker):
-    """A number comes within its bounds in time."""
+class ReachesBoundsChecker(EventuallyChecker):
+    """Checks that a count is within its bounds by a deadline."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Compare the number with its bounds."""
-        value = measure(self.check, self.view, self.resolver)
-        if value is None or not bounds(self.check).holds(value):
+        """Check whether the measured count is within its bounds."""
+        value = measure_count(self.check, self.view, self.resolver)
+        if value is None or not get_bounds(self.check).holds(value):
             return None
         return now, f"{value} after "
 
     def describe_failure(self) -> str:
-        """Return the current number and its bounds."""
-        return f"{measure(self.check, self.view, self.resolver)}, not {bounds(self.check)},"
+        """Return a failure message with the current count and its expected bounds."""
+        return (
+            f"{measure_count(self.check, self.view, self.resolver)}, not {get_bounds(self.check)},"
+        )
 
 
-class StaysInBounds(AlwaysChecker):
-    """A number stays within its bounds throughout a window."""
+class StaysInBoundsChecker(AlwaysChecker):
+    """Checks that a count stays within its bounds throughout a window."""
 
     _first_value = _worst = 0
     _worst_at: Instant = 0
@@ -156,17 +167,17 @@ class StaysInBounds(AlwaysChecker):
 
     @property
     def window(self) -> Window | None:
-        """The window; without one, `running` and `spread` are checked at the last instant."""
+        """The time window to check; `running` and `spread` default to the end of the run."""
         if self.check.during is None and isinstance(self.check, model.Running | model.Spread):
             return Finally()
         return super().window
 
     def evaluate(self, now: Instant) -> None:
-        """Keep the worst value and how long the bounds were broken."""
-        value = measure(self.check, self.view, self.resolver)
+        """Track the worst value, and the time spent out of bounds."""
+        value = measure_count(self.check, self.view, self.resolver)
         if value is None:
             return
-        limits = bounds(self.check)
+        limits = get_bounds(self.check)
         if not self.has_evaluated or limits.margin(value) < limits.margin(self._worst):
             self._worst, self._worst_at = value, now
         if not self.has_evaluated:
@@ -177,11 +188,11 @@ class StaysInBounds(AlwaysChecker):
             self._violated_since = now
 
     def is_broken(self) -> bool:
-        """True if the number is out of bounds."""
+        """Return True if the measured count has violated its bounds."""
         return self._violated_since is not None
 
     def close(self, now: Instant) -> None:
-        """Pass, if the bounds have held."""
+        """End any ongoing violation, and pass unless a verdict has already been set."""
         _, end = self.span
         self._end_violation(now if end is None else min(end, now))
         if self.verdict is None:
@@ -194,7 +205,7 @@ class StaysInBounds(AlwaysChecker):
 
     def describe(self) -> None:
         """Report the worst value and, after a failure, the duration of the violations."""
-        limits = bounds(self.check)
+        limits = get_bounds(self.check)
         margin = limits.margin(self._worst)
         self.measured, self.margin = self._worst, float(margin)
         value = str(self._worst)
@@ -209,56 +220,56 @@ class StaysInBounds(AlwaysChecker):
 # ── conditions ───────────────────────────────────────────────────────────────────────────────
 
 
-class Holds(AlwaysChecker):
-    """A condition is true (`always`, `at_end`) or false (`never`) throughout a window."""
+class ConditionHoldsChecker(AlwaysChecker):
+    """Checks that a condition is true (`always`, `at_end`) or false (`never`) during a window."""
 
     def evaluate(self, now: Instant) -> None:
-        """Fail at the first instant at which it does not hold."""
+        """Fail at the first instant at which the condition has the wrong value."""
         self.has_evaluated = True
         if self.verdict is not None:
             return
         wanted = not isinstance(self.check, model.Never)
-        if self.check.condition.evaluate(snapshot(self.view)) is not wanted:
+        if self.check.condition.evaluate(build_variables(self.view)) is not wanted:
             self.measured = not wanted
             message = f"{'false' if wanted else 'true'} at {seconds(now)}"
-            self.decide("fail", now, "; ".join([message, *self._table_differences()]))
+            self.decide("fail", now, "; ".join([message, *self._find_table_differences()]))
 
-    def _table_differences(self) -> Iterator[str]:
-        """Yield the differences in the nodes' tables that the condition asks about."""
+    def _find_table_differences(self) -> Iterator[str]:
+        """Yield the mismatches in the nodes' routing tables that the condition refers to."""
         for path in self.check.condition.paths:
             match path.parts:
                 case ("nodes", str(node), "gossip_mismatch") if node in self.view.nodes:
-                    if difference := first_difference(self.view, node):
+                    if difference := describe_first_difference(self.view, node):
                         yield f"{node}: {difference}"
 
     def close(self, now: Instant) -> None:
-        """Pass unless it has failed before."""
+        """Pass when the window ends, unless the expectation has already failed."""
         if self.verdict is None:
             self.measured = not isinstance(self.check, model.Never)
             if isinstance(self.window, Finally):
-                self.decide("pass", now, "held at the end")
+                self.decide("pass", now, "true at the end")
             else:
-                self.decide("pass", now, "held" if self.measured else "never came true")
+                self.decide("pass", now, "always true" if self.measured else "never true")
 
 
-class NeverTrue(Holds):
-    """A condition is false throughout a window (`never`).
+class NeverTrueChecker(ConditionHoldsChecker):
+    """Checks that a condition stays false throughout a time window (`never`).
 
     Every run begins without tasks. So without a window, a condition on the number of running tasks
     may be true from the start, if the first deploy makes it false before any event fires.
     """
 
     _true_since: Instant | None = None
-    """The time from which it has been true during the first deploy."""
+    """The time since which the condition has been true during the first deploy."""
     _started: Instant | None = None
-    """The time at which the first deploy made it false."""
+    """The time at which the first deploy made the condition false."""
     _has_run = False
     """True once a task of the condition's services has run."""
 
     def evaluate(self, now: Instant) -> None:
-        """Wait for the first deploy, then fail at the first instant at which it is true."""
+        """Fail as soon as the condition is true, ignoring the period of the initial deployment."""
         if self.verdict is None and self._started is None and self._counts_tasks:
-            self._follow_deploy(now)
+            self._track_first_deploy(now)
         if self._true_since is None:
             super().evaluate(now)
 
@@ -267,21 +278,21 @@ class NeverTrue(Holds):
         names = {path.parts[2:] for path in self.check.condition.paths} - {("desired",)}
         return self.window is None and bool(names) and names <= {("running",), ("healthy",)}
 
-    def _follow_deploy(self, now: Instant) -> None:
+    def _track_first_deploy(self, now: Instant) -> None:
         view, condition = self.view, self.check.condition
         self.has_evaluated = True
         self._has_run |= any(view.truth.healthy.get(path.parts[1]) for path in condition.paths)
         has_events = view.action_results.has_events
         if self._true_since is None:
-            if not self._has_run and not has_events and condition.evaluate(snapshot(view)):
+            if not self._has_run and not has_events and condition.evaluate(build_variables(view)):
                 self._true_since = now
         elif has_events:
             self.close(now)
-        elif not condition.evaluate(snapshot(view)):
+        elif not condition.evaluate(build_variables(view)):
             self._true_since, self._started = None, now
 
     def close(self, now: Instant) -> None:
-        """Fail if the first deploy hasn't made it false."""
+        """Fail if the condition is still true because the first deploy hasn't completed."""
         if self.verdict is None and self._true_since is not None:
             self.measured = True
             self.decide("fail", self._true_since, f"true at {seconds(self._true_since)}")
@@ -293,12 +304,16 @@ class NeverTrue(Holds):
         super().close(now)
 
 
-class ComesTrue(EventuallyChecker):
-    """A condition becomes true in time (`eventually`)."""
+class BecomesTrueChecker(EventuallyChecker):
+    """Checks that a condition becomes true by a deadline (`eventually`)."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
 
-        return (now, "true after ") if self.check.condition.evaluate(snapshot(self.view)) else None
+        return (
+            (now, "true after ")
+            if self.check.condition.evaluate(build_variables(self.view))
+            else None
+        )
 
     def describe_failure(self) -> str:
 
@@ -308,8 +323,8 @@ class ComesTrue(EventuallyChecker):
 # ── the others ───────────────────────────────────────────────────────────────────────────────
 
 
-class LeaderElected(EventuallyChecker):
-    """A manager wins an election in time.
+class LeaderElectedChecker(EventuallyChecker):
+    """Checks that a manager wins an election by a deadline.
 
     The first election after the start counts. It also passes if no election was needed, because at
     the deadline a leader is up and reaches a quorum.
@@ -317,7 +332,7 @@ class LeaderElected(EventuallyChecker):
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
 
-        change = self.view.truth.leader_since(start)
+        change = self.view.truth.find_leader_change_since(start)
         if change is None:
             return None
         return change.at, f"{change.leader} leads term {change.term}, "
@@ -327,32 +342,37 @@ class LeaderElected(EventuallyChecker):
         return "no leader"
 
     def is_measuring(self) -> bool:
-        """Wait for an election only while the swarm needs a leader."""
+        """Return True while the swarm needs a leader and the election is still awaited."""
         return super().is_measuring() and not self.view.has_working_leader()
 
-    def give_up(self, now: Instant) -> None:
+    def on_deadline_missed(self, now: Instant) -> None:
         """Pass if no election was needed."""
         if self.view.has_working_leader():
-            self.decide("pass", now, f"no election was needed, {self.view.truth.leader} leads")
+            self.decide(
+                "pass", now, f"no election was needed; {self.view.truth.leader} is the leader"
+            )
         else:
-            super().give_up(now)
+            super().on_deadline_missed(now)
 
 
-class UpdateReaches(EventuallyChecker):
-    """The update status of a service becomes what is expected."""
+class UpdateStateChecker(EventuallyChecker):
+    """Checks that a service's update reaches the expected state by a deadline."""
 
     _baseline: Instant | bool | None = False
-    """The start of an update that had reached the state before; False: not evaluated yet."""
+    """The start time of an earlier update that was already in the expected state.
 
-    def _current(self) -> tuple[str, Instant | None]:
+    False means that the check hasn't been evaluated yet.
+    """
+
+    def _get_update_state(self) -> tuple[str, Instant | None]:
         """Return the state of the service's update, and when the update started."""
         service = self.view.committed.services_by_name.get(self.check.service)
         update = None if service is None else service.update
-        return update_word(update), None if update is None else update.started_at
+        return format_update_state(update), None if update is None else update.started_at
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Look for the state, reached by an update that is newer than the expectation's start."""
-        state, begun = self._current()
+        """Check whether an update that began after `start` has reached the expected state."""
+        state, begun = self._get_update_state()
         reached = state == self.check.state
         if self._baseline is False:
             self._baseline = begun if reached else None
@@ -360,12 +380,12 @@ class UpdateReaches(EventuallyChecker):
         return (now, f"{state} after ") if reached and is_new else None
 
     def describe_failure(self) -> str:
-        """Name the present state."""
-        return f"{self._current()[0] or 'no update'} instead of {self.check.state}"
+        """Return the current and the expected update state."""
+        return f"{self._get_update_state()[0] or 'no update'} instead of {self.check.state}"
 
 
-class RaftStable(AlwaysChecker):
-    """Leader changes and lost committed entries stay below their maxima."""
+class RaftStabilityChecker(AlwaysChecker):
+    """Checks that leader changes and lost committed entries don't exceed their limits."""
 
     _lost_before = _lost = 0
 
@@ -376,28 +396,28 @@ class RaftStable(AlwaysChecker):
             self.has_evaluated, self._lost_before = True, lost
         self._lost = lost - self._lost_before
 
-    def _counted(self) -> list[tuple[int, int, str]]:
-        """Return each count that has a maximum, with the maximum and words for the message."""
-        found = []
+    def _count_against_limits(self) -> list[tuple[int, int, str]]:
+        """Return the count, the maximum and a description for each configured limit."""
+        counts = []
         if self.check.committed_lost is not None:
             lost = self._lost
             entries = plural(lost, "committed entry was", "committed entries were")
-            what = f"{entries} lost" if lost else "nothing was lost"
-            found.append((lost, self.check.committed_lost, what))
+            description = f"{entries} lost" if lost else "nothing was lost"
+            counts.append((lost, self.check.committed_lost, description))
         if self.check.leader_changes is not None:
             wins = self.view.truth.leader_changes
             changes = sum(win.at > 0 and self.is_open(win.at) for win in wins)
-            what = plural(changes, "leader change")
-            found.append((changes, self.check.leader_changes, what))
-        return found
+            description = plural(changes, "leader change")
+            counts.append((changes, self.check.leader_changes, description))
+        return counts
 
     def is_broken(self) -> bool:
-        """True if a maximum is exceeded."""
-        return any(count > maximum for count, maximum, _ in self._counted())
+        """Return True if a maximum is exceeded."""
+        return any(count > maximum for count, maximum, _ in self._count_against_limits())
 
     def describe(self) -> None:
-        """Name the counts."""
-        counted = self._counted()
+        """Report each count with its limit."""
+        counted = self._count_against_limits()
         self.measured, self.margin = counted[-1][0], float(counted[-1][1] - counted[-1][0])
         parts = [
             f"{what} (at most {maximum}, margin {maximum - n})" for n, maximum, what in counted
@@ -406,19 +426,22 @@ class RaftStable(AlwaysChecker):
 
 
 CHECKERS: dict[str, type[ExpectationChecker]] = {
-    "converged": Converged,
-    "leader_elected": LeaderElected,
-    "availability": Available,
-    "data_kept": DataKept,
-    "running": StaysInBounds,
-    "spread": StaysInBounds,
-    "placement": StaysInBounds,
-    "exposure": StaysInBounds,
-    "update": UpdateReaches,
-    "raft": RaftStable,
-    "always": Holds,
-    "never": NeverTrue,
-    "eventually": ComesTrue,
-    "at_end": Holds,
+    "converged": ConvergedChecker,
+    "leader_elected": LeaderElectedChecker,
+    "availability": AvailabilityChecker,
+    "data_kept": DataKeptChecker,
+    "running": StaysInBoundsChecker,
+    "spread": StaysInBoundsChecker,
+    "placement": StaysInBoundsChecker,
+    "exposure": StaysInBoundsChecker,
+    "update": UpdateStateChecker,
+    "raft": RaftStabilityChecker,
+    "always": ConditionHoldsChecker,
+    "never": NeverTrueChecker,
+    "eventually": BecomesTrueChecker,
+    "at_end": ConditionHoldsChecker,
 }
-"""By kind. `ReachesBounds` replaces `StaysInBounds` if the bounds need only be reached once."""
+"""The checker class for each kind of expectation.
+
+`ReachesBoundsChecker` replaces `StaysInBoundsChecker` if the bounds need only be reached once.
+"""

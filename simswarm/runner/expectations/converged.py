@@ -1,4 +1,4 @@
-"""The expectation `converged`: the swarm has reached its desired state and keeps it.
+"""Checks the `converged` expectation: the swarm has reached its desired state and stays in it.
 
 Every service has exactly its desired tasks of the current spec, their containers really run, and no
 update is in progress. There is a leader, and every node that reaches it is ready. All this must
@@ -24,8 +24,8 @@ from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import UpdateState
 
 
-def monitoring_period(service: ServiceFacts) -> Duration:
-    """Return the monitoring period of a service."""
+def get_monitoring_period(service: ServiceFacts) -> Duration:
+    """Return the time for which a service must stay stable to count as converged."""
     spec, status = service.service.spec, service.update
     rolled_back = status is not None and status.state is UpdateState.ROLLBACK_COMPLETED
     config = spec.rollback if rolled_back else spec.update
@@ -33,18 +33,19 @@ def monitoring_period(service: ServiceFacts) -> Duration:
 
 
 @dataclass(eq=False, repr=False)
-class StableSpan:
-    """The span for which some or all services have been settled."""
+class StabilityTracker:
+    """Tracks how long the selected services have continuously been in their desired state."""
 
     _view: ClusterView
     _services: Sequence[str] | None
-    """None: all."""
+    """The names of the services to track, or None for all services."""
     _period: Duration | None = None
-    """The monitoring period; None: the longest of the services' own."""
+    """The monitoring period, or None to use the longest period among the services."""
     needs_services: bool = False
-    """True if a swarm without any service isn't settled."""
+    """True if at least one service must exist for the swarm to count as converged."""
     boots_until: Instant = LONGEST
-    """Machines that were switched on up to this time must have booted."""
+    """A cutoff time: machines due to finish booting by then must be up before the swarm is stable.
+    """
     since: Instant | None = field(default=None, init=False)
     monitor: Duration = field(init=False)
 
@@ -52,29 +53,34 @@ class StableSpan:
         self.monitor = UPDATE_MONITOR if self._period is None else self._period
 
     def observe(self, now: Instant) -> None:
-        """Begin, continue or end the span, depending on the present state."""
-        selected = self._selected_services()
+        """Start, extend or reset the stable period, according to the current cluster state."""
+        selected = self._get_selected_services()
         view = self._view
         settled = selected is not None and all(map(view.is_settled, selected))
-        if self.needs_services and (not selected or self._awaited()):
+        if self.needs_services and (not selected or self._pending_deployments()):
             settled = False
-        if selected is None or not settled or not view.is_cluster_ready() or self._booting():
+        if (
+            selected is None
+            or not settled
+            or not view.is_cluster_ready()
+            or self._find_booting_nodes()
+        ):
             self.since = None
             return
         if self._period is None:
             self.monitor = max(
-                (monitoring_period(service) for service in selected), default=UPDATE_MONITOR
+                (get_monitoring_period(service) for service in selected), default=UPDATE_MONITOR
             )
         if self.since is None:
             self.since = now
 
     def is_stable(self, now: Instant) -> bool:
-        """True if the span has lasted long enough."""
+        """Return True if the services have been settled for the entire monitoring period."""
         return self.since is not None and now - self.since >= self.monitor
 
-    def unconverged_reason(self) -> str:
-        """Describe what keeps the services from being settled."""
-        selected = self._selected_services()
+    def explain_unconverged(self) -> str:
+        """Return the reason why the swarm hasn't converged."""
+        selected = self._get_selected_services()
         if selected is None:
             known = self._view.committed.services_by_name
             missing = [name for name in self._services or () if name not in known]
@@ -84,33 +90,33 @@ class StableSpan:
             for service in selected
             if not self._view.is_settled(service)
         ]
-        parts += [f"{stack} is not deployed yet" for stack in self._awaited()]
-        parts += [f"{name} is still booting" for name in self._booting()]
+        parts += [f"{stack} is not deployed yet" for stack in self._pending_deployments()]
+        parts += [f"{name} is still booting" for name in self._find_booting_nodes()]
         if not self._view.has_working_leader():
             parts.append("there is no leader")
         elif not self._view.is_cluster_ready():
-            parts.append("a node in touch with the leader is not ready yet")
-        return ", ".join(parts) or "it did not last"
+            parts.append("a node that can reach the leader is not ready yet")
+        return ", ".join(parts) or "not stable for the entire monitoring period"
 
     def _describe_service(self, service: ServiceFacts) -> str:
         if service.updating:
             return f"{service.name} is being updated"
         if service.is_job:
             return f"{service.name} {service.completed}/{service.desired} complete"
-        running = min(service.good, self._view.really_running(service))
-        if nodes := self._view.committed.nodes_missing_task(service):
-            return f"{service.name} does not run on {', '.join(nodes)}"
+        running = min(service.up_to_date, self._view.count_running_containers(service))
+        if nodes := self._view.committed.find_nodes_missing_task(service):
+            return f"{service.name} is not running on {', '.join(nodes)}"
         if running == service.desired:
-            return f"{service.name} has tasks in excess"
+            return f"{service.name} has more tasks than desired"
         return f"{service.name} {running}/{service.desired}"
 
-    def _booting(self) -> list[str]:
+    def _find_booting_nodes(self) -> list[str]:
         return [name for name, at in self._view.truth.booting.items() if at <= self.boots_until]
 
-    def _awaited(self) -> list[str]:
-        return self._view.action_results.awaited() if self._services is None else []
+    def _pending_deployments(self) -> list[str]:
+        return self._view.action_results.describe_pending_stacks() if self._services is None else []
 
-    def _selected_services(self) -> list[ServiceFacts] | None:
+    def _get_selected_services(self) -> list[ServiceFacts] | None:
         services = self._view.committed.services_by_name
         if self._services is None:
             return list(services.values())
@@ -118,14 +124,16 @@ class StableSpan:
         return selected if len(selected) == len(self._services) else None
 
 
-class Converged(EventuallyChecker):
-    """The services settle in time and stay settled for their monitoring period."""
+class ConvergedChecker(EventuallyChecker):
+    """Checks that services settle by a deadline, and stay settled for the monitoring period."""
 
     def __init__(
         self, view: ClusterView, resolver: Resolver, expectation: Expectation, name: str
     ) -> None:
         super().__init__(view, resolver, expectation, name)
-        self._span = StableSpan(view, self.check.service, self.check.stable, needs_services=True)
+        self._span = StabilityTracker(
+            view, self.check.service, self.check.stable, needs_services=True
+        )
         self.stable_for = self._span.monitor
 
     def observe(self, now: Instant) -> None:
@@ -139,38 +147,41 @@ class Converged(EventuallyChecker):
             super().observe(now)
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Return the time since which the services are settled, once that is long enough."""
+        """Return the services' convergence time, once the monitoring period has passed."""
         since = self._span.since
         if since is None or now - max(since, start) < self._span.monitor:
             return None
         return max(since, start), ""
 
     def is_late(self, now: Instant) -> bool:
-        """True if the span can't begin in time any more."""
+        """Return True if the deadline has been missed.
+
+        The deadline is not missed while a stable period that began in time is still ongoing.
+        """
         since, deadline = self._span.since, self.deadline
         return super().is_late(now) and (since is None or since > (deadline or 0))
 
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Add the time at which the swarm has been stable for long enough."""
-        wakeup_times, since = super().wakeup_times(), self._span.since
+    def get_wakeup_times(self) -> tuple[Instant, ...]:
+        """Return the times at which to run the check, including the monitoring period's end."""
+        get_wakeup_times, since = super().get_wakeup_times(), self._span.since
         if since is None or self.start is None:
-            return wakeup_times
-        return (*wakeup_times, max(since, self.start) + self._span.monitor)
+            return get_wakeup_times
+        return (*get_wakeup_times, max(since, self.start) + self._span.monitor)
 
     def finish(self, now: Instant) -> None:
         """Decide `undecided` if the run ends during the monitoring period."""
         start, is_open = self.start, self.verdict is None and self._span.since is not None
         if is_open and start is not None and now >= start:
-            self.end_early(now, "it had lasted long enough")
+            self.decide_run_ended_early(now, "the monitoring period had elapsed")
         super().finish(now)
 
-    def give_up(self, now: Instant) -> None:
-        """Fail, unless there is no service that could converge."""
+    def on_deadline_missed(self, now: Instant) -> None:
+        """Fail the expectation, unless there is no service to wait for."""
         if self.check.service is None and not self.view.committed.services_by_name:
             self.decide("undecided", now, "there is no service that could converge")
         else:
-            super().give_up(now)
+            super().on_deadline_missed(now)
 
     def describe_failure(self) -> str:
-        """Say what keeps the services from being settled."""
-        return f"not converged ({self._span.unconverged_reason()})"
+        """Return the reason why the swarm hasn't converged."""
+        return f"not converged ({self._span.explain_unconverged()})"

@@ -1,4 +1,4 @@
-"""The expectation `data_kept`: no task starts without the volumes that its predecessor wrote to.
+"""Checks the `data_kept` expectation: a replacement task gets the previous task's volume data.
 
 A task's predecessor is the last container that started in its slot, or for a global service on its
 node. Each writable mount is compared by where its data really is:
@@ -10,7 +10,7 @@ node. Each writable mount is compared by where its data really is:
 Bind mounts count only for a service without any writable volume. A task that returns to a node
 finds an old copy there, which is not what its predecessor wrote to.
 
-Not here: the notes on data that was left behind, which every run gets (`report/left_data.py`).
+The warnings about data left behind, which every run gets, come from `report/left_data.py`.
 """
 
 from __future__ import annotations
@@ -28,38 +28,38 @@ from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState
 from simswarm.swarm.model.specs import Mount
-from simswarm.swarm.model.volumes import CLUSTER, node_data
+from simswarm.swarm.model.volumes import CLUSTER, find_node_local_data
 
 
 class Storage(NamedTuple):
-    """A place that holds data. Two tasks have the same data if they have equal places."""
+    """A storage location. Two tasks share data if their `Storage` values are equal."""
 
-    words: str
-    """Such as `the volume data`."""
+    description: str
+    """A phrase for messages, such as `the volume data`."""
     node: str = ""
-    """Empty if all nodes reach it."""
+    """The node that stores the data; empty for shared storage."""
     disk: Instant | None = None
     """The time at which the node lost its previous disk, if it did."""
     owner: str = ""
-    """The id of the task or cluster volume that it belongs to, if any."""
+    """The id of the task or cluster volume that owns this storage, if any."""
 
 
-class Writer(NamedTuple):
-    """The last task that has started in a slot."""
+class SlotWriter(NamedTuple):
+    """The most recently started task of a service slot, with the storage that it writes to."""
 
     task: str
     node: str
     storage: tuple[Storage, ...]
-    """Empty if it has no mount that holds data."""
+    """The task's storage locations; empty if the task has no mount that holds data."""
 
 
-def _is_stuck(task: Task) -> bool:
-    """True if the scheduler has found no suitable node for a task."""
+def _is_unschedulable(task: Task) -> bool:
+    """Return True if the scheduler has found no suitable node for a task."""
     return task.status.state is TaskState.PENDING and task.status.error != ""
 
 
-class DataKept(AlwaysChecker):
-    """Each task of a service that starts in a window has the data of its predecessor."""
+class DataKeptChecker(AlwaysChecker):
+    """Checks that each replacement task can access the data of the task that it replaces."""
 
     check: model.DataKept
 
@@ -67,13 +67,14 @@ class DataKept(AlwaysChecker):
         self, view: ClusterView, resolver: Resolver, expectation: model.Expectation, name: str
     ) -> None:
         super().__init__(view, resolver, expectation, name)
-        self._writers: dict[str, Writer] = {}
-        """By slot, such as `db.1` or `agent.w1`."""
+        self._writers: dict[str, SlotWriter] = {}
+        """The last started task of each slot, keyed like `db.1` or `agent.w1`."""
         self._running: set[str] = set()
-        """The tasks whose containers ran at the last look."""
-        self._seen: set[str] = set()
-        """Those among them whose start has been judged. Docker's swarm is polled, so a container
-        can start before its task is known to have a node."""
+        """The tasks whose containers were running at the last evaluation."""
+        self._checked: set[str] = set()
+        """The running tasks whose start has been checked. A real Docker swarm is polled, so a
+        container can start before its task is known to have a node.
+        """
         self._absent: set[str] = set()
         """The writers' tasks that didn't run at some time in the window."""
         self._replaced = 0
@@ -86,58 +87,62 @@ class DataKept(AlwaysChecker):
         return self.view.committed.services_by_name.get(self.check.service)
 
     def observe(self, now: Instant) -> None:
-        """Follow the containers that start, also before the window."""
+        """Track container starts, including those before the expectation's time window opens."""
         service, containers = self._service, self.view.truth.containers.values()
-        running = [one.task for one in containers if one.service == self.check.service]
+        running = [
+            container.task for container in containers if container.service == self.check.service
+        ]
         for id in running:
             task = None if service is None else service.tasks.get(id)
-            if id not in self._seen and task is not None and task.node_id:
-                self._seen.add(id)
-                self._on_start(task, now)
+            if id not in self._checked and task is not None and task.node_id:
+                self._checked.add(id)
+                self._on_task_started(task, now)
         self._running = set(running)
-        self._seen &= self._running
+        self._checked &= self._running
         super().observe(now)
 
     def evaluate(self, now: Instant) -> None:
-        """Note the writers that don't run; `observe` finds the losses."""
+        """Record the slots whose latest task isn't running. `observe` detects the data losses."""
         self.has_evaluated = True
-        self._absent |= {one.task for one in self._writers.values()} - self._running
+        self._absent |= {writer.task for writer in self._writers.values()} - self._running
 
-    def _on_start(self, task: Task, now: Instant) -> None:
-        slot, writer = self.view.committed.slot_name(task), self._writer(task)
+    def _on_task_started(self, task: Task, now: Instant) -> None:
+        slot, writer = self.view.committed.slot_name(task), self._build_writer(task)
         before, self._writers[slot] = self._writers.get(slot), writer
         if not self.is_open(now) or (before is not None and before.task == task.id):
             return
         self._replaced += before is not None
         if before is not None:
-            lack = self._lack(before, writer)
+            missing_data = self._describe_missing_data(before, writer)
         else:
-            lack = self._lack_of_existing(writer) if task.slot else ""
-        if lack and not self._has_no_state:
-            self._losses.append(f"{slot} started on {writer.node} at {seconds(now)} {lack}")
+            missing_data = self._describe_missing_volume(writer) if task.slot else ""
+        if missing_data and not self._has_no_state:
+            self._losses.append(f"{slot} started on {writer.node} at {seconds(now)} {missing_data}")
 
-    def _writer(self, task: Task) -> Writer:
+    def _build_writer(self, task: Task) -> SlotWriter:
         known = self.view.committed.nodes.get(task.node_id)
         description = (known and known.node.description) or NodeDescription("")
         node = self.view.committed.node_name(task.node_id)
-        mounts = [one for one in expand_templates(task, description).mounts if not one.read_only]
-        volumes = [one for one in mounts if one.kind != "bind"]
-        storage = tuple(self._storage(task, node, volumes)) or tuple(
-            self._storage(task, node, mounts)
+        mounts = [
+            mount for mount in expand_templates(task, description).mounts if not mount.read_only
+        ]
+        volumes = [mount for mount in mounts if mount.kind != "bind"]
+        storage = tuple(self._find_storage(task, node, volumes)) or tuple(
+            self._find_storage(task, node, mounts)
         )
-        return Writer(task.id, node, storage)
+        return SlotWriter(task.id, node, storage)
 
-    def _storage(self, task: Task, node: str, mounts: list[Mount]) -> Iterator[Storage]:
+    def _find_storage(self, task: Task, node: str, mounts: list[Mount]) -> Iterator[Storage]:
         disk = self.view.truth.disk_lost_at.get(node)
         for mount in mounts:
-            local = node_data([mount])
+            local = find_node_local_data([mount])
             if mount.kind == CLUSTER:
-                ids = [one.id for one in task.volumes if one.target == mount.target]
+                ids = [volume.id for volume in task.volumes if volume.target == mount.target]
                 yield Storage(f"the volume {mount.source}", owner="".join(ids))
             elif local.volumes:
                 yield Storage(f"the volume {mount.source}", node, disk)
             elif local.folders:
-                yield Storage(f"the folder {local.folders[0]}", node, disk)
+                yield Storage(f"the directory {local.folders[0]}", node, disk)
             elif mount.kind != "volume" or dict(mount.options).get("driver_opts.type") == "tmpfs":
                 continue
             elif mount.source:
@@ -145,23 +150,28 @@ class DataKept(AlwaysChecker):
             else:
                 yield Storage(f"the unnamed volume at {mount.target}", owner=task.id)
 
-    def _lack(self, before: Writer, writer: Writer) -> str:
-        """Say what a task lacks of its predecessor's data; empty if nothing."""
+    def _describe_missing_data(self, before: SlotWriter, writer: SlotWriter) -> str:
+        """Describe the predecessor's data that a task is missing, or return an empty string."""
         if not before.storage:
             return f"without its predecessor's files: {self.check.service} had no volume"
-        for one in before.storage:
-            if one in writer.storage:
+        for storage in before.storage:
+            if storage in writer.storage:
                 continue
-            if self._is_destroyed(one):
-                return f"without {one.words}, which was lost with the disk of {one.node}"
-            where = f" on {one.node}" if one.node else ""
-            return f"without {one.words} that its predecessor wrote to{where}"
+            if self._is_destroyed(storage):
+                return (
+                    f"without {storage.description}, which was lost with the disk of {storage.node}"
+                )
+            where = f" on {storage.node}" if storage.node else ""
+            return f"without {storage.description} that its predecessor wrote to{where}"
         return ""
 
-    def _lack_of_existing(self, writer: Writer) -> str:
-        """Say which volume from before the scenario a slot's first task lacks; empty if none."""
+    def _describe_missing_volume(self, writer: SlotWriter) -> str:
+        """Describe a pre-existing volume that a slot's first task is missing, if there is one."""
         for name, nodes in self.view.truth.existing_volumes.items():
-            uses_it = any(one.node and one.words == f"the volume {name}" for one in writer.storage)
+            uses_it = any(
+                storage.node and storage.description == f"the volume {name}"
+                for storage in writer.storage
+            )
             if uses_it and writer.node not in nodes:
                 return f"without the volume {name}, whose data is on {', '.join(nodes)}"
         return ""
@@ -171,12 +181,12 @@ class DataKept(AlwaysChecker):
 
     # ── the end ──────────────────────────────────────────────────────────────────────────────
 
-    def extension(self) -> Duration | None:
-        """Ask for more time while a successor may still start without its data."""
-        return 0 if self._awaited() else None
+    def get_extra_run_time(self) -> Duration | None:
+        """Extend the run while a replacement task may still start without its data."""
+        return 0 if self._find_pending_slots() else None
 
-    def _awaited(self) -> list[str]:
-        """Return the slots whose task has died, and whose next task may lack its data."""
+    def _find_pending_slots(self) -> list[str]:
+        """Return the slots whose task has died, and whose next task may miss its data."""
         service = self._service
         if service is None or self._has_no_state:
             return []
@@ -184,13 +194,13 @@ class DataKept(AlwaysChecker):
             return []
         return [
             slot
-            for slot, task in self._wanted(service).items()
+            for slot, task in self._find_desired_tasks(service).items()
             if (before := self._writers.get(slot)) is not None
             and before.task not in self._running
-            and self._may_lack(before, task)
+            and self._may_miss_data(before, task)
         ]
 
-    def _wanted(self, service: ServiceFacts) -> dict[str, Task]:
+    def _find_desired_tasks(self, service: ServiceFacts) -> dict[str, Task]:
         """Return the task that should run in each slot."""
         return {
             self.view.committed.slot_name(task): task
@@ -198,57 +208,65 @@ class DataKept(AlwaysChecker):
             if task.desired_state <= TaskState.RUNNING
         }
 
-    def _may_lack(self, before: Writer, task: Task) -> bool:
-        """True unless a slot's next task will have the data, or can't start anywhere."""
+    def _may_miss_data(self, before: SlotWriter, task: Task) -> bool:
+        """Return True if a slot's replacement task might start without the previous task's data."""
         if task.node_id and task.id != before.task:
-            return bool(self._lack(before, self._writer(task)))
-        is_shared = before.storage and not any(one.node or one.owner for one in before.storage)
-        return bool(task.slot) and not is_shared and not _is_stuck(task)
+            return bool(self._describe_missing_data(before, self._build_writer(task)))
+        is_shared = before.storage and not any(
+            storage.node or storage.owner for storage in before.storage
+        )
+        return bool(task.slot) and not is_shared and not _is_unschedulable(task)
 
-    def _stranded(self) -> str:
-        """Describe a slot whose data is on a node where no task can start; empty if none is."""
+    def _describe_stranded_slot(self) -> str:
+        """Describe a slot whose data is on a node that can't run tasks; empty if there is none."""
         service = self._service
         if service is None or self._has_no_state:
             return ""
-        wanted = self._wanted(service)
+        wanted = self._find_desired_tasks(service)
         for slot, writer in self._writers.items():
             is_absent = writer.task in self._absent and writer.task not in self._running
-            if not is_absent or not any(one.node for one in writer.storage):
+            if not is_absent or not any(storage.node for storage in writer.storage):
                 continue
-            words = f"{slot} has no new task: its data is on {writer.node}"
+            description = f"{slot} has no new task: its data is on {writer.node}"
             # a global service has no task for a node that is down
-            if self.view.truth.is_away(writer.node) and (slot in wanted or service.has_node_tasks):
-                return f"{words}, which is down"
-            if slot in wanted and _is_stuck(wanted[slot]):
-                return f"{words}, and no node is suitable"
+            if self.view.truth.is_unavailable(writer.node) and (
+                slot in wanted or service.is_per_node
+            ):
+                return f"{description}, which is down"
+            if slot in wanted and _is_unschedulable(wanted[slot]):
+                return f"{description}, and the scheduler found no suitable node"
         return ""
 
     def finish(self, now: Instant) -> None:
-        """Also count data that was lost with a disk in the window, if no task has started since."""
+        """Set the final verdict, also counting data on a lost disk whose task wasn't replaced."""
         for slot, writer in () if self._has_no_state else self._writers.items():
             gone = next(filter(self._is_destroyed, writer.storage), None)
             if gone is not None and self.is_open(at := self.view.truth.disk_lost_at[gone.node]):
-                words = f"{slot} lost {gone.words} with the disk of {gone.node} at {seconds(at)}"
-                self._losses.append(words)
+                description = (
+                    f"{slot} lost {gone.description} with the disk of {gone.node} at {seconds(at)}"
+                )
+                self._losses.append(description)
         super().finish(now)
 
     def is_broken(self) -> bool:
-        """True if data was lost."""
+        """Return True if data was lost."""
         return bool(self._losses)
 
-    def missing(self) -> str:
-        """Return a reason if there was no data to keep, or a successor hasn't started yet."""
+    def explain_insufficient_data(self) -> str:
+        """Explain why no verdict is possible: there was no data, or no replacement task started."""
         service = self.check.service
         if not self._writers:
             return f"no task of {service} has started"
-        if not self._has_no_state and not any(one.storage for one in self._writers.values()):
-            return f"{service} has no volume, so its next task would start empty: give it one"
-        if awaited := self._awaited():
+        if not self._has_no_state and not any(writer.storage for writer in self._writers.values()):
+            return (
+                f"{service} has no volume, so its next task would start without data: add a volume"
+            )
+        if awaited := self._find_pending_slots():
             return f"the run ended before a new task of {awaited[0]} started"
-        return self._stranded()
+        return self._describe_stranded_slot()
 
     def describe(self) -> None:
-        """Name the first loss, or else the number of tasks that were replaced."""
+        """Report the first data loss, or else the number of replaced tasks."""
         self.measured, self.margin = len(self._losses), float(-len(self._losses))
         if self._losses:
             more = f" (and {len(self._losses) - 1} more)" if len(self._losses) > 1 else ""
@@ -256,6 +274,6 @@ class DataKept(AlwaysChecker):
         elif self._has_no_state:
             self.message = f"{self.check.service} has no data to keep (state: none)"
         elif self._replaced:
-            self.message = f"{plural(self._replaced, 'new task')} had the earlier data"
+            self.message = f"{plural(self._replaced, 'new task')} started with the existing data"
         else:
-            self.message = "no new task has replaced an earlier one"
+            self.message = "no task was replaced"

@@ -4,42 +4,49 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from simswarm.runner.state.requests import FAILED, UNDER_WAY, RequestLog, Span
+from simswarm.runner.state.requests import FAILED, IN_FLIGHT, RequestLog, Span
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 RESOLUTION_OF_ZERO: Duration = SECOND
-"""Under a limit of 0 s, requests must be at most this far apart, and failures in a row are an
-outage once they span this time. One bad task among good ones causes shorter series too."""
+"""The measurement resolution that is used when `max_downtime` is 0.
+
+Requests must be at most this far apart, and consecutive failures count as an outage once they span
+this time. Shorter series also occur when only one of several tasks is faulty.
+"""
 OUTAGE_REQUESTS = 20
-"""Under a limit of 0 s, this many failures in a row are an outage however short it is."""
+"""The number of consecutive failed requests that always counts as an outage when `max_downtime` is
+0.
+"""
 PAUSE_INTERVALS = 10
-"""A flow that sends a service nothing for this many intervals has stopped using it."""
+"""The number of request intervals without a request after which a flow no longer counts as using a
+service.
+"""
 
 
 @dataclass(slots=True, eq=False)
 class Downtime:
-    """The spans in which a service is down."""
+    """Tracks the current and the longest outage of a service."""
 
     since: Instant | None = None
-    """The start of the present one."""
+    """The start of the current outage, or None if the service is up."""
     longest: Duration = 0
     cause: str = ""
-    """The reason with which the longest one began."""
-    _present_cause: str = ""
+    """The initial cause of the longest outage."""
+    _current_cause: str = ""
 
     def observe(self, now: Instant, *, is_down: bool, cause: str = "") -> None:
-        """Begin, continue or end a span."""
+        """Record whether the service is down at this time."""
         if self.since is not None and now - self.since > self.longest:
-            self.longest, self.cause = now - self.since, self._present_cause
+            self.longest, self.cause = now - self.since, self._current_cause
         if not is_down:
             self.since = None
         elif self.since is None:
-            self.since, self._present_cause = now, cause
+            self.since, self._current_cause = now, cause
 
 
 @dataclass(slots=True, eq=False)
 class FailureSeries:
-    """The spans in which all requests of a flow fail, each from its first failure to its last."""
+    """Measures downtime as the duration of consecutive failed requests in a traffic flow."""
 
     _log: RequestLog
     _interval: Duration
@@ -50,13 +57,16 @@ class FailureSeries:
     longest: Duration = field(default=0, init=False)
     _length: int = field(default=0, init=False)
     _last: Instant = field(default=-1, init=False)
-    """The time at which the last request that was read was sent."""
+    """The send time of the most recently processed request."""
 
     def read(self, span: Span, *, is_final: bool = False) -> None:
-        """Read a window's requests up to the first that is under way, or with `is_final` all."""
+        """Process the new requests in a time span.
+
+        Unless `is_final` is true, stop at the first request that is still in flight.
+        """
         start, end = span
         for sent, latency in self._log.outcomes((max(start or 0, self._last + 1), end)):
-            if latency == UNDER_WAY and not is_final:
+            if latency == IN_FLIGHT and not is_final:
                 return
             if latency == FAILED:
                 self._on_failure(sent)
@@ -65,7 +75,7 @@ class FailureSeries:
             self._last = sent
 
     def is_ongoing(self, now: Instant, timeout: Duration) -> bool:
-        """Return True if the flow still uses the service, and its latest requests are an outage."""
+        """Return True if the flow still sends requests to the service and an outage is ongoing."""
         has_stopped = now - self._last > timeout + PAUSE_INTERVALS * self._interval
         if self.since is None or has_stopped:
             return False

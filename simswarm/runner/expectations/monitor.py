@@ -1,17 +1,17 @@
-"""Run all checkers: whenever the cluster changed, at their wake-up times, and at the end.
+"""Runs the expectation checkers after each state change, at scheduled times, and at the end.
 
-At the end, a verdict is replaced if what the expectation takes for granted didn't happen:
+At the end, a verdict is replaced if a precondition of the expectation wasn't met:
 
     its stack isn't deployed            fail, whatever was observed, with docker's message
     its event had no effect             undecided, unless the event has `may_fail`
-    its patch didn't come to its end    undecided, unless it has failed
-    its event's command was refused     likewise, unless an expectation is about the answer
+    its patch didn't complete           undecided, unless it has failed
+    its event's command was refused     likewise, unless an expectation checks the response
     requests weren't measured           undecided, if its condition or an event's counts them
 
-A run can go on after its end, until the requests of all windows have ended. Checkers see nothing
-else of that time.
+A run can continue past its end until the requests of all windows have completed. During that time,
+checkers observe only these requests.
 
-Not here: recording what events and deploys did (`event_executor.py`, `client.py`).
+The effects of events and deploys are recorded in `event_executor.py` and `client.py`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, Verdict
-from simswarm.runner.expectations.missed_requests import why_unknown
+from simswarm.runner.expectations.missed_requests import find_unmeasured_reason
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.cel import Condition
@@ -34,12 +34,12 @@ Announce = Callable[[ExpectationResult], None]
 
 @dataclass(eq=False, repr=False)
 class ExpectationMonitor:
-    """All checkers of a run, in file order."""
+    """Runs the checkers of all expectations, in file order."""
 
     _view: ClusterView
     checkers: Sequence[ExpectationChecker]
     _announce: Announce
-    """Called with every verdict at once."""
+    """Called with each verdict as soon as it is decided."""
     _triggers: Sequence[Condition] = ()
     """The conditions of the scenario's events."""
     _optional_events: Sequence[str] = ()
@@ -51,127 +51,139 @@ class ExpectationMonitor:
         """Let all checkers evaluate the cluster's state."""
         if self._view.starting_services:
             self._view.update_starting_services()
-        for checker in self.checkers if self._view.event_times.end is None else ():
+        if self._view.event_times.end is not None:
+            return
+        for checker in self.checkers:
             checker.observe(now)
-            self._report(checker)
+            self._report_verdict(checker)
 
-    def next_wakeup(self, now: Instant) -> Instant | None:
-        """Return the next time at which to evaluate even if nothing changes."""
-        later = [time for checker in self.checkers for time in checker.wakeup_times() if time > now]
+    def get_next_wakeup(self, now: Instant) -> Instant | None:
+        """Return the next time at which a checker must run even without a state change."""
+        later = [
+            time for checker in self.checkers for time in checker.get_wakeup_times() if time > now
+        ]
         return min(later) if later else None
 
-    def required_until(self) -> Instant:
+    def get_required_end_time(self) -> Instant:
         """Return the time until which the run must continue, as far as known now."""
-        return max((checker.required_until() or 0 for checker in self.checkers), default=0)
+        return max((checker.get_required_end_time() or 0 for checker in self.checkers), default=0)
 
-    def extension(self) -> Duration | None:
-        """Return the longest extension of the run that a checker asks for; None if none does."""
-        asked = (checker.extension() for checker in self.checkers)
+    def get_extra_run_time(self) -> Duration | None:
+        """Return the longest run extension that any checker requests, or None."""
+        asked = (checker.get_extra_run_time() for checker in self.checkers)
         return max((time for time in asked if time is not None), default=None)
 
-    def awaits_requests(self, end_of_run: Instant) -> bool:
-        """True if requests that were sent in a window, before this time, are still under way."""
-        return any(checker.requests_under_way(end_of_run) for checker in self.checkers)
+    def is_awaiting_requests(self, end_of_run: Instant) -> bool:
+        """Return True if any checker is waiting for requests that are still in flight."""
+        return any(checker.count_in_flight_requests(end_of_run) for checker in self.checkers)
 
     def end(self, now: Instant) -> None:
-        """Fix the end of the run, and decide all expectations that wait for no request."""
+        """Mark the end of the run, and decide the expectations that await no in-flight requests."""
         self._view.event_times.end = now
         for checker in self.checkers:
             checker.observe(now)
-            if checker.requests_under_way(now):
+            if checker.count_in_flight_requests(now):
                 self._waiting.append(checker)
             else:
-                self._decide(checker, now)
+                self._decide_verdict(checker, now)
 
     def finish(self, now: Instant) -> list[ExpectationResult]:
-        """End the run unless `end` has done so, and return all results."""
+        """Decide all remaining expectations, and return the results of all of them."""
         end = self._view.event_times.end
         if end is None:
             self.end(end := now)
         while self._waiting:
-            self._decide(self._waiting.pop(0), end)
+            self._decide_verdict(self._waiting.pop(0), end)
         return [checker.outcome() for checker in self.checkers]
 
-    def abandon(self, why: str) -> list[ExpectationResult]:
+    def abandon(self, reason: str) -> list[ExpectationResult]:
         """Leave all expectations undecided, because the scenario never began."""
         for checker in self.checkers:
-            checker.overrule("undecided", why)
-            self._report(checker)
+            checker.overrule("undecided", reason)
+            self._report_verdict(checker)
         return [checker.outcome() for checker in self.checkers]
 
-    def _decide(self, checker: ExpectationChecker, end: Instant) -> None:
+    def _decide_verdict(self, checker: ExpectationChecker, end: Instant) -> None:
         checker.finish(end)
-        found = _corrected_verdict(checker.check, self._view, self._may_fail)
-        if found is not None:
-            checker.overrule(*found)
-        elif unknown := why_unknown(self._view, checker, self._triggers):
+        correction = _find_overriding_verdict(
+            checker.check, self._view, self._event_ids_allowed_to_fail
+        )
+        if correction is not None:
+            checker.overrule(*correction)
+        elif unknown := find_unmeasured_reason(self._view, checker, self._triggers):
             checker.overrule("undecided", unknown)
         elif checker.verdict != "fail":
             unfinished = self._view.action_results.unfinished
-            for id in filter(unfinished.__contains__, _events_of(checker.check)):
+            for id in filter(unfinished.__contains__, _find_referenced_events(checker.check)):
                 checker.overrule("undecided", unfinished[id])
-        self._report(checker)
+        self._report_verdict(checker)
 
     @cached_property
-    def _may_fail(self) -> list[str]:
-        """The events whose commands may be refused: they say so, or an expectation is about the
-        answer."""
-        read = [id for checker in self.checkers for id in _answers_read(checker.check)]
+    def _event_ids_allowed_to_fail(self) -> list[str]:
+        """The ids of events that have `may_fail`, or whose response an expectation checks."""
+        read = [
+            id
+            for checker in self.checkers
+            for id in _find_events_with_checked_output(checker.check)
+        ]
         return [*self._optional_events, *read]
 
-    def _report(self, checker: ExpectationChecker) -> None:
+    def _report_verdict(self, checker: ExpectationChecker) -> None:
         if checker.verdict is not None and not checker.reported:
             checker.reported = True
             self._announce(checker.outcome())
 
 
-def _corrected_verdict(
+def _find_overriding_verdict(
     check: model.Check, view: ClusterView, may_fail: Container[str]
 ) -> tuple[Verdict, str] | None:
-    """Return the verdict to give instead, and why; None if the premises hold."""
+    """Return a verdict and reason if a precondition of the check failed, otherwise None."""
     action_results = view.action_results
     if isinstance(check, model.Availability) and check.service is None:
         check = check.model_copy(update={"service": view.flows[check.flow or ""].service})
     missing = [
         f"{deployment.words} was not deployed: {error}"
         for deployment, error in action_results.not_deployed.items()
-        if _is_about(check, deployment)
+        if _depends_on_deployment(check, deployment)
     ]
     if missing:
         return "fail", "; ".join(missing)
-    for id in _events_of(check):
+    for id in _find_referenced_events(check):
         if id in action_results.idle and not (id in action_results.refused and id in may_fail):
-            return "undecided", f"event '{id}' did nothing: {action_results.idle[id]}"
+            return "undecided", f"event '{id}' had no effect: {action_results.idle[id]}"
     return None
 
 
-def _answers_read(check: model.Check) -> Iterator[str]:
-    """Yield the ids of the events whose answers a condition reads."""
+def _find_events_with_checked_output(check: model.Check) -> Iterator[str]:
+    """Yield the ids of the events whose command output or error a condition refers to."""
     for path in check.condition.paths if hasattr(check, "condition") else ():
         match path.parts:
             case ("events", id, *_):
                 yield id
             case ("nodes", _, "last_command", *_):
-                yield from _events_of(check)
+                yield from _find_referenced_events(check)
 
 
-def _events_of(part: model.Check | Moment | Window | None) -> Iterator[str]:
-    """Yield the ids of the events that a check, moment or window depends on."""
+def _find_referenced_events(part: model.Check | Moment | Window | None) -> Iterator[str]:
+    """Yield the ids of the events that a check, a point in time or a time window refers to."""
     match part:
         case AfterEvent(id) | Throughout(id):
             yield id
         case Between(start, end):
-            yield from _events_of(start)
-            yield from _events_of(end)
+            yield from _find_referenced_events(start)
+            yield from _find_referenced_events(end)
         case _:
             for name in ("after", "during"):
                 if getattr(part, name, None) is not None:
-                    yield from _events_of(getattr(part, name))
+                    yield from _find_referenced_events(getattr(part, name))
 
 
-def _is_about(check: model.Check, deployment: Deployment) -> bool:
-    """True if a check is about a service, secret or config of the deployment, or about all
-    services."""
+def _depends_on_deployment(check: model.Check, deployment: Deployment) -> bool:
+    """Return True if a check depends on the deployment.
+
+    This is the case if the check refers to a service, secret or config of the deployment, or to all
+    services.
+    """
     services: list[str | None]
     match check:
         case model.LeaderElected() | model.Raft():

@@ -1,4 +1,4 @@
-"""Random faults of a scenario, drawn beforehand: `expand(scenario, seed)`.
+"""Generates a scenario's random faults before the run starts: `expand(scenario, seed)`.
 
     nemesis: {between: 4m..7m, every: 8s..15s, pick: [pause, link], for: 3s..10s}
         └─ expand(scenario, seed) ─> events: nemesis-1 {at: 4m11.2s, pause: m3, for: 6s}, …
@@ -9,7 +9,7 @@ window still counts for `after: nemesis` and `during: nemesis`. Locked scenarios
 events: replays and forks repeat them, and shrinking leaves some out without changing the others.
 
 Modules: `expand.py` (times and kinds), `forms.py` (the faults of each kind), `budget.py` (limits),
-`dice.py` (random choices). `simswarm.testing` draws the same forms with numbers from hypothesis.
+`random_stream.py` (random choices). `simswarm.testing` draws the same forms with hypothesis.
 """
 
 from simswarm.runner.faults.expand import expand

@@ -17,7 +17,7 @@ Invariants:
     I2. With or without it, at most a minority of the managers loses its disk.
     I3. Outages are an upper bound on what the events will do.
 
-Not here: which faults are drawn (`expand.py`).
+The faults themselves are drawn in `expand.py`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from typing import NamedTuple, assert_never
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent, At
 from simswarm.scenario.grammar.quantities import WHOLE
-from simswarm.scenario.grammar.targets import Group, Labelled, Named, Random, Target
+from simswarm.scenario.grammar.targets import Group, LabelSelector, Named, Random, Target
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.event import Every
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -39,37 +39,41 @@ CATCH_UP_TIME: Duration = SECOND
 
 
 class Outage(NamedTuple):
-    """Managers that are faulty for a while."""
+    """A time interval during which certain managers are faulty."""
 
     start: Instant
     end: Instant
     nodes: tuple[str, ...] = ()
     unknown: int = 0
-    """The number of further managers, whose names aren't known beforehand."""
+    """The number of additional faulty managers whose names aren't known before the run."""
     disk: bool = False
-    """Their disks are lost or damaged."""
+    """True if the managers' disks are lost or damaged."""
 
 
-def minority_of(count: int) -> int:
+def count_tolerated_failures(count: int) -> int:
     """Return the number of managers that can fail while a quorum remains."""
     return (count - 1) // 2
 
 
-def max_faulty(outages: Sequence[Outage], among: Sequence[Outage] | None = None) -> int:
-    """Return the maximum number of managers that are faulty at the same time; `among`: during these
-    faults."""
+def count_peak_faulty_managers(
+    outages: Sequence[Outage], among: Sequence[Outage] | None = None
+) -> int:
+    """Return the maximum number of managers that are faulty at the same time.
+
+    If `among` is given, consider only the time during those outages.
+    """
     most = 0
-    for one in outages if among is None else among:
-        last = one.end + CATCH_UP_TIME
+    for outage in outages if among is None else among:
+        last = outage.end + CATCH_UP_TIME
         # the maximum is reached when an outage starts
-        starts = [other.start for other in outages if one.start <= other.start < last]
-        for at in (one.start, *starts):
+        starts = [other.start for other in outages if outage.start <= other.start < last]
+        for at in (outage.start, *starts):
             now = [other for other in outages if other.start <= at < other.end + CATCH_UP_TIME]
-            most = max(most, _count(now))
+            most = max(most, _count_faulty_managers(now))
     return most
 
 
-def _count(outages: Iterable[Outage]) -> int:
+def _count_faulty_managers(outages: Iterable[Outage]) -> int:
     names, unknown = dict[str, None](), 0
     for outage in outages:
         names.update(dict.fromkeys(outage.nodes))
@@ -87,23 +91,23 @@ _ENDED_BY: dict[str, type] = {
 }
 
 
-class Managers(NamedTuple):
-    """Managers that targets refer to: by name, and the number of those that can't be named."""
+class ManagerSet(NamedTuple):
+    """A set of managers: those known by name, plus a count of those chosen only at run time."""
 
     names: tuple[str, ...]
     unknown: int = 0
 
 
-def outages(scenario: Scenario, events: Iterable[Event]) -> list[Outage]:
-    """Return the outages that events cause among a scenario's managers."""
+def find_outages(scenario: Scenario, events: Iterable[Event]) -> list[Outage]:
+    """Return the time intervals in which the given events make managers unavailable."""
     finder = _OutageFinder(scenario)
     return [outage for event in events for outage in finder.outages(event)]
 
 
 def keeps_quorum(scenario: Scenario) -> bool:
-    """True if a majority of the managers is healthy at every instant."""
-    found = outages(scenario, scenario.events)
-    return max_faulty(found) <= minority_of(scenario.cluster.managers)
+    """Return True if a majority of the managers is healthy at every instant."""
+    found = find_outages(scenario, scenario.events)
+    return count_peak_faulty_managers(found) <= count_tolerated_failures(scenario.cluster.managers)
 
 
 class _OutageFinder:
@@ -116,16 +120,16 @@ class _OutageFinder:
 
     def outages(self, event: Event) -> Iterable[Outage]:
         """Yield the outage that an event causes."""
-        managers = self._affected(event.action)
+        managers = self._find_affected_managers(event.action)
         if not managers.names and not managers.unknown:
             return
-        start = self._firing_time(event) or 0
+        start = self._find_firing_time(event) or 0
         action = event.action
         loses_disk = isinstance(action, actions.Crash) and action.lose == "disk"
         loses_disk = loses_disk or (
             isinstance(action, actions.DiskFault) and action.corrupt is not None
         )
-        end = FOREVER if loses_disk else self._end(event, start)
+        end = FOREVER if loses_disk else self._find_end_time(event, start)
         if isinstance(action, actions.Crash) and action.stops_machine:
             end = min(FOREVER, end + self._boot)
         yield Outage(
@@ -134,7 +138,7 @@ class _OutageFinder:
 
     # ── times ────────────────────────────────────────────────────────────────────────────────
 
-    def _firing_time(self, event: Event, seen: Sequence[str] = ()) -> Instant | None:
+    def _find_firing_time(self, event: Event, seen: Sequence[str] = ()) -> Instant | None:
         """Return the time at which an event fires, if it is known."""
         match event.trigger:
             case At(at):
@@ -143,52 +147,54 @@ class _OutageFinder:
                 return start
             case AfterEvent(id, delay) if id not in seen:
                 for other in self._events:
-                    if other.id == id and other.patch is None:  # Nobody knows when a patch ends.
-                        before = self._firing_time(other, (*seen, id))
+                    if other.id == id and other.patch is None:  # A patch has no fixed end time.
+                        before = self._find_firing_time(other, (*seen, id))
                         return None if before is None else before + delay
         return None
 
-    def _end(self, event: Event, start: Instant) -> Instant:
+    def _find_end_time(self, event: Event, start: Instant) -> Instant:
         trigger, undo = event.trigger, event.undo_after
         if isinstance(trigger, Every):
             until = trigger.until
             return FOREVER if until is None or undo is None else until + undo
-        fires = self._firing_time(event)
+        fires = self._find_firing_time(event)
         if fires is None:
             return FOREVER
         ends = [] if undo is None else [fires + undo]
-        ends += [at for at in self._ended_by_others(event) if at >= start]
+        ends += [at for at in self._find_undo_times(event) if at >= start]
         return min(ends, default=FOREVER)
 
-    def _ended_by_others(self, event: Event) -> Iterable[Duration]:
+    def _find_undo_times(self, event: Event) -> Iterable[Duration]:
         """Yield the times at which other events undo an event for all of its nodes."""
         kind = _ENDED_BY.get(event.verb)
-        affected = self._affected(event.action)
+        affected = self._find_affected_managers(event.action)
         for other in self._events:
             if kind is None or not isinstance(other.action, kind) or affected.unknown:
                 continue
-            at = self._firing_time(other)
+            at = self._find_firing_time(other)
             targets = getattr(other.action, "target", None)
             if at is None or targets is None or not isinstance(other.trigger, At | AfterEvent):
                 continue
-            if set(affected.names) <= set(self._managers_among(targets).names):
+            if set(affected.names) <= set(self._resolve_managers(targets).names):
                 yield at
 
     # ── managers ─────────────────────────────────────────────────────────────────────────────
 
-    def _affected(self, action: actions.Action) -> Managers:
+    def _find_affected_managers(self, action: actions.Action) -> ManagerSet:
         match action:
             case actions.Crash(target=targets) | actions.Pause(target=targets):
-                return self._managers_among(targets)
+                return self._resolve_managers(targets)
             case actions.Patch(target=targets):
-                return Managers((), int(self._managers_among(targets) != Managers(())))
+                # A patch takes down one node at a time.
+                includes_manager = self._resolve_managers(targets) != ManagerSet(())
+                return ManagerSet((), 1 if includes_manager else 0)
             case actions.DiskFault(target=targets):
                 mild = not (action.full or action.error or action.corrupt is not None)
-                return Managers(()) if mild else self._managers_among(targets)
+                return ManagerSet(()) if mild else self._resolve_managers(targets)
             case actions.Partition(groups=groups):
-                return self._cut_off(groups)
+                return self._find_partitioned_managers(groups)
             case actions.LinkFault():
-                return self._badly_linked(action)
+                return self._find_disconnected_managers(action)
             case (
                 actions.Deploy()
                 | actions.Update()
@@ -219,97 +225,102 @@ class _OutageFinder:
                 | actions.ContainerFault()
                 | actions.Note()
             ):
-                return Managers(())
+                return ManagerSet(())
             case _:
                 assert_never(action)
 
-    def _cut_off(self, groups: Sequence[Sequence[Target]]) -> Managers:
-        """Return all managers but those of the largest group."""
-        sides = [self._managers_among(group) for group in groups]
+    def _find_partitioned_managers(self, groups: Sequence[Sequence[Target]]) -> ManagerSet:
+        """Return the managers that are outside the largest group of a network partition."""
+        sides = [self._resolve_managers(group) for group in groups]
         if any(side.unknown for side in sides):
             # whichever of the sides is the largest: the others can't be more than this
             named = sum(len(side.names) + side.unknown for side in sides)
-            return Managers((), min(named, len(self._managers) * len(sides) // (len(sides) + 1)))
+            return ManagerSet((), min(named, len(self._managers) * len(sides) // (len(sides) + 1)))
         placed = dict.fromkeys(name for side in sides for name in side.names)
         rest = tuple(name for name in self._managers if name not in placed)
         largest = max([*(side.names for side in sides), rest], key=len)
-        return Managers(tuple(name for name in self._managers if name not in largest))
+        return ManagerSet(tuple(name for name in self._managers if name not in largest))
 
-    def _badly_linked(self, action: actions.LinkFault) -> Managers:
-        """Return the smaller one of the two groups that an impaired link connects."""
-        if not stops_messages(action):
-            return Managers(())
-        ends = [self._managers_among(action.source), self._managers_among(action.target)]
+    def _find_disconnected_managers(self, action: actions.LinkFault) -> ManagerSet:
+        """Return the managers on the smaller side of a faulty network link."""
+        if not blocks_messages(action):
+            return ManagerSet(())
+        ends = [self._resolve_managers(action.source), self._resolve_managers(action.target)]
         if any(not end.names and not end.unknown for end in ends):
-            return Managers(())
+            return ManagerSet(())
         return min(ends, key=lambda end: len(end.names) + end.unknown)
 
-    def _managers_among(self, targets: Iterable[Target]) -> Managers:
+    def _resolve_managers(self, targets: Iterable[Target]) -> ManagerSet:
         names: dict[str, None] = {}
         unknown = 0
         for target in targets:
-            managers = self._managers_of(target)
+            managers = self._resolve_target(target)
             names.update(dict.fromkeys(managers.names))
             unknown += managers.unknown
-        return Managers(tuple(names), unknown)
+        return ManagerSet(tuple(names), unknown)
 
-    def _managers_of(self, target: Target) -> Managers:
+    def _resolve_target(self, target: Target) -> ManagerSet:
         managers, count = self._managers, len(self._managers)
         match target:
-            case Named(name) if self._network.forwards(name) and self._network.links:
-                return Managers((), count)  # Routes between any managers may depend on it.
+            case Named(name) if self._network.can_forward(name) and self._network.links:
+                return ManagerSet((), count)  # Routes between any managers may depend on it.
             case Named(name):
                 named = (name, *self._network.racks.get(name, ()))
-                return Managers(tuple(manager for manager in managers if manager in named))
+                return ManagerSet(tuple(manager for manager in managers if manager in named))
             case Group.MANAGERS | Group.ALL:
-                return Managers(managers)
+                return ManagerSet(managers)
             case Group.WORKERS:
-                return Managers(())
+                return ManagerSet(())
             case Group.LEADER:
-                return Managers((), 1)
+                return ManagerSet((), 1)
             case Group.FOLLOWERS:
-                return Managers((), count - 1)
+                return ManagerSet((), count - 1)
             case Group.MINORITY:
-                return Managers((), (count - 1) // 2)
+                return ManagerSet((), (count - 1) // 2)
             case Group.MAJORITY:
-                return Managers((), count // 2 + 1)
-            case Labelled(key, value, equal):
+                return ManagerSet((), count // 2 + 1)
+            case LabelSelector(key, value, equal):
                 labels = self._labels
                 found = (
                     manager for manager in managers if (labels[manager].get(key) == value) == equal
                 )
-                return Managers(tuple(found))
+                return ManagerSet(tuple(found))
             case Random(drawn, of):
-                among = self._managers_of(of)
-                return Managers((), min(drawn, len(among.names) + among.unknown))
+                among = self._resolve_target(of)
+                return ManagerSet((), min(drawn, len(among.names) + among.unknown))
             case _:  # nodes that run a service, which may be any managers
-                return Managers((), count)
+                return ManagerSet((), count)
 
 
-def stops_messages(action: actions.LinkFault) -> bool:
-    """True if a link fault keeps messages from getting through, and does not only delay them."""
+def blocks_messages(action: actions.LinkFault) -> bool:
+    """Return True if a link fault blocks messages, as opposed to only delaying them."""
     lossy = action.loss is not None and 2 * action.loss >= WHOLE
     return lossy or action.hold or action.mtu is not None or bool(action.drop)
 
 
 class Budget:
-    """The outages of a scenario so far, and whether more are allowed."""
+    """Tracks the manager outages of a scenario, and rejects faults that would exceed the limits."""
 
     def __init__(self, scenario: Scenario, *, keep_quorum: bool) -> None:
         self._finder = _OutageFinder(scenario)
         self._keep_quorum = keep_quorum
-        self._outages = outages(scenario, scenario.events)
-        self.minority = minority_of(scenario.cluster.managers)
+        self._outages = find_outages(scenario, scenario.events)
+        self.minority = count_tolerated_failures(scenario.cluster.managers)
 
     def spend(self, events: Iterable[Event]) -> bool:
-        """Add the outages of some events; return False and add nothing if they exceed the
-        limits."""
+        """Charge the outages of the given events to the budget.
+
+        If they would exceed the limits, charge nothing and return False.
+        """
         new = [outage for event in events for outage in self._finder.outages(event)]
         total = [*self._outages, *new]
-        if self._keep_quorum and max_faulty(total, new) > self.minority:
+        if self._keep_quorum and count_peak_faulty_managers(total, new) > self.minority:
             return False
-        loses_disks = any(one.disk for one in new)
-        if loses_disks and _count(one for one in total if one.disk) > self.minority:
+        loses_disks = any(outage.disk for outage in new)
+        if (
+            loses_disks
+            and _count_faulty_managers(outage for outage in total if outage.disk) > self.minority
+        ):
             return False
         self._outages = total
         return True

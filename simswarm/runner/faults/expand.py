@@ -1,4 +1,4 @@
-"""Draws the random faults of a scenario's nemesis for one seed, and adds them as ordinary events.
+"""Generates a scenario's random faults from a seed, and adds them to the scenario as events.
 
     which kinds exist in this run, and which forms of them     (swarm testing)
       └─> how often each comes                                 weights of 1, 2, 4, 8
@@ -14,7 +14,7 @@ Invariants:
 
 Source: Groce et al., Swarm Testing (ISSTA 2012); FoundationDB, which also draws the rates of
 faults.
-Not here: what `after: nemesis` means in a run (`runner/timeline.py`).
+`after: nemesis` is implemented in `runner/timeline.py`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from collections.abc import Iterable
 from itertools import count
 
 from simswarm.runner.faults.budget import Budget
-from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS, Scope, TimeSlot
+from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import Event, Nemesis, Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -32,17 +32,18 @@ from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.worlds.sim.distributions import Draws, sampler
 
 MIN_DURATION: Duration = 10 * MILLISECOND
-"""The shortest fault."""
+"""The minimum duration of a fault."""
 MAX_ATTEMPTS = 6
-"""Number of attempts for one fault before it is skipped: the limit on faulty managers may forbid
-some."""
+"""The maximum number of draws for one fault. A draw is rejected if it would make too many managers
+faulty.
+"""
 WEIGHTS = (1, 2, 4, 8)
 MAX_FAULTS = 10_000
-"""The most faults of one nemesis, so that a mistyped interval can't exhaust the memory."""
+"""The maximum number of faults per nemesis, so that a mistyped interval can't exhaust memory."""
 
 
 def expand(scenario: Scenario, seed: int) -> Scenario:
-    """Return the scenario with the faults that its nemesis causes with this seed as events.
+    """Return the scenario with its random faults generated from `seed` and added as events.
 
     A scenario without a nemesis, or with faults already drawn, is returned unchanged.
     """
@@ -56,7 +57,7 @@ def expand(scenario: Scenario, seed: int) -> Scenario:
 
 
 def with_events(scenario: Scenario, events: Iterable[Event], name: str) -> Scenario:
-    """Return the scenario with events appended; their ids are `name-1`, `name-2`, …
+    """Return a copy of the scenario with `events` appended and numbered `NAME-1`, `NAME-2`, ….
 
     The events get `may_fail`, because one random fault can take away the target of another.
     """
@@ -69,47 +70,49 @@ def with_events(scenario: Scenario, events: Iterable[Event], name: str) -> Scena
 def draw_faults(
     scenario: Scenario, nemesis: Nemesis, entropy: Entropy, *, leader: bool = False
 ) -> list[Event]:
-    """Draw the faults of a nemesis, in order of time.
+    """Generate the random faults that a `nemesis` section specifies, in chronological order.
 
     Args:
-        scenario: Its nodes, services and own faults.
-        nemesis: When, how often, and which kinds.
-        entropy: Each decision is drawn from a stream of its own.
-        leader: Aim at `leader` instead of a manager by name, half of the time.
+        scenario: Provides the nodes, the services and the explicitly scheduled faults.
+        nemesis: The time window, frequency and kinds of faults.
+        entropy: The random source. Each decision uses its own fork.
+        leader: Target `leader` instead of a named manager half of the time.
     """
-    dice = Dice(entropy)
+    rng = RandomStream(entropy)
     budget = Budget(scenario, keep_quorum=nemesis.keep_quorum)
     max_faulty = budget.minority if nemesis.keep_quorum else scenario.cluster.managers
     scope = Scope(scenario, max_faulty, leader=leader)
-    kinds = dice.fork("kinds").subset(tuple(dict.fromkeys(nemesis.pick)))
-    weights = [(kind, dice.fork(f"rate/{kind}").choice(WEIGHTS)) for kind in kinds]
-    forms = {kind: dice.fork(f"forms/{kind}").subset(FORMS[kind]) for kind in kinds}
+    kinds = rng.fork("kinds").subset(tuple(dict.fromkeys(nemesis.pick)))
+    weights = [(kind, rng.fork(f"rate/{kind}").choice(WEIGHTS)) for kind in kinds]
+    forms = {kind: rng.fork(f"forms/{kind}").subset(FORMS[kind]) for kind in kinds}
 
-    def draw_fault(dice: Dice, slot: TimeSlot) -> list[Event]:
-        """Draw one fault; return no events if the budget refuses every attempt."""
+    def draw_fault(rng: RandomStream, slot: TimeSlot) -> list[Event]:
+        """Generate the events of one fault; empty if every attempt exceeds the fault budget."""
         for attempt in range(MAX_ATTEMPTS):
-            fault_dice = dice.fork(f"try{attempt}")
-            drawn = fault_dice.choice(forms[fault_dice.weighted(weights)])(fault_dice, scope, slot)
+            attempt_rng = rng.fork(f"try{attempt}")
+            drawn = attempt_rng.choice(forms[attempt_rng.weighted(weights)])(
+                attempt_rng, scope, slot
+            )
             events = [Event.model_validate(raw) for raw in drawn]
             if events and budget.spend(events):
                 return events
         return []
 
     window = nemesis.between
-    found: list[Event] = []
+    faults: list[Event] = []
     at = window.start // MILLISECOND * MILLISECOND
     for number in range(MAX_FAULTS):
         stream = entropy.fork(f"{number}")
-        at += _duration(nemesis.every, stream.fork("gap"))
-        span = min(_duration(nemesis.undo_after, stream.fork("span")), window.end - at)
+        at += _draw_duration(nemesis.every, stream.fork("gap"))
+        span = min(_draw_duration(nemesis.undo_after, stream.fork("span")), window.end - at)
         span = span // MILLISECOND * MILLISECOND
         if span < MIN_DURATION:
             break
-        found += draw_fault(Dice(stream), TimeSlot(at, span))
-    return found
+        faults += draw_fault(RandomStream(stream), TimeSlot(at, span))
+    return faults
 
 
-def _duration(distribution: Distribution, entropy: Entropy) -> Duration:
-    """Draw a duration from a distribution of the file, in whole milliseconds, at least one."""
+def _draw_duration(distribution: Distribution, entropy: Entropy) -> Duration:
+    """Draw a duration from a distribution, rounded down to milliseconds, and at least 1 ms."""
     drawn = Draws(entropy).duration(sampler(distribution))
     return max(1, drawn // MILLISECOND) * MILLISECOND

@@ -1,16 +1,18 @@
-"""Checks what a swarm must achieve, where the invariants of `check/` say what it must not do.
+"""Outcome checks, which verify what a swarm must eventually achieve (mostly liveness properties).
 
-    the run: checks observe ──> its end ──> settling: until no check misses anything
+They complement the invariants in `check/`, which define what a swarm must never do.
 
-Scenarios with `x-outcome: checked` have these checks, and so has every hunt of a swarm. `base`
-defines a check, `checks` lists all and runs the settling phase, `quirks` names the exceptions that
-Docker needs, and `disturbances` tells when nothing is wrong. The checks are in:
+    run: the checks observe ──> last event ──> settling phase: until every check is satisfied
 
-    network      gossip groups, tables, requests
-    operations   updates, jobs, drains, rotations and changes of roles end
-    answers      managers answer requests truly
-    causes       failures have causes; nodes and managers agree
-    work         how soon, and at what cost
+They are enabled by `x-outcome: checked` in a scenario, and in every swarm hunt. `base` defines the
+base class, `checks` lists all checks and runs the settling phase, `quirks` lists the Docker
+behaviors that are exempt, and `disturbances` finds the fault-free periods. The checks are in:
 
-`docs/reference/outcome.md` describes each.
+    network      gossip membership, routing tables, requests to services
+    operations   updates, jobs, drains, rotations and role changes finish
+    responses    managers respond correctly to client requests
+    causes       every failure has a cause; nodes and managers agree
+    work         latency of task transitions and updates; no redundant work
+
+`docs/reference/outcome.md` describes each check.
 """

@@ -1,4 +1,4 @@
-"""The base class of checks by outcome."""
+"""The base class of outcome checks, which verify what a swarm must eventually achieve."""
 
 from __future__ import annotations
 
@@ -21,12 +21,15 @@ from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.world import World
 
 SETTLING_LIMIT: Duration = 6 * MINUTE
-"""The longest settling phase. The slowest retry of a swarm is the allocator's, after 5 minutes."""
+"""The maximum time that the swarm is given to converge after a scenario's last fault.
+
+It exceeds Swarm's longest retry interval, which is the allocator's 5 minutes.
+"""
 
 
 @dataclass(frozen=True)
-class Observed:
-    """The run that checks look at."""
+class RunContext:
+    """The components of a simulation run that outcome checks inspect."""
 
     scenario: Scenario
     world: World
@@ -34,44 +37,51 @@ class Observed:
     monitor: Monitor
     disturbances: Disturbances
     clock: Callable[[], Instant]
-    """Nanoseconds since the swarm was up; 0 before. It never goes back."""
+    """Returns the nanoseconds since the swarm formed, or 0 before that. It is monotonic."""
     servers: Servers
 
 
 class OutcomeCheck(Invariant):
-    """A rule about what a swarm achieves. It may `fail` at any time, or miss something at the
-    end."""
+    """Base class for a rule about what a swarm must achieve.
+
+    A check can call `fail` at any time, or report an unmet condition while the swarm settles.
+    """
 
     rule: ClassVar[str]
-    """Its name in results."""
+    """The check's name, as shown in results."""
     record_kinds: ClassVar[tuple[str, ...]] = ()
-    """The beginnings of the kinds of trace records that `on_record` gets."""
+    """Prefixes of the trace record kinds that are passed to `on_record`."""
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         super().__init__(self.rule, run.clock)
         self.run = run
         self.view = run.view
-        self.excused: Counter[Quirk] = Counter()
+        self.exemptions: Counter[Quirk] = Counter()
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow a trace record, which the view has applied already."""
+        """Handle a trace record. The cluster view has already applied it."""
 
     def on_committed(self, changes: Sequence[Change]) -> None:
-        """Follow the changes of a committed entry, which the view has applied already."""
+        """Handle a committed log entry. The cluster view has already applied its changes."""
 
-    def on_answer(self, exchange: Exchange) -> None:
-        """Follow the answer to a request of a docker command."""
+    def on_response(self, exchange: Exchange) -> None:
+        """Handle the response to a request that a docker command sent."""
 
-    def obstacle(self) -> str:
-        """Say why no check may expect the swarm to settle; empty if this one knows no reason.
-        Called before each round of `missing`."""
+    def find_obstacle(self) -> str:
+        """Return a legitimate reason why the swarm may never converge, or "" if there is none.
+
+        This is called before each round of `find_unmet_condition`. A reason makes the run
+        undecided.
+        """
         return ""
 
-    def missing(self) -> str:
-        """Say what the swarm has yet to achieve; empty if nothing. Called once a second while it
-        settles."""
+    def find_unmet_condition(self) -> str:
+        """Describe a condition that the swarm does not meet yet, or return "" if it meets all.
+
+        This is called once per simulated second during the settling phase.
+        """
         return ""
 
-    def excuse(self, quirk: Quirk) -> None:
-        """Record that Docker itself would miss the outcome here."""
-        self.excused[quirk] += 1
+    def exempt(self, quirk: Quirk) -> None:
+        """Record that a violation was tolerated because real Docker has the same known quirk."""
+        self.exemptions[quirk] += 1

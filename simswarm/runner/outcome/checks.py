@@ -1,7 +1,7 @@
-"""Runs all checks by outcome: passes a run's events to them, and lets the swarm settle at the end.
+"""Runs all outcome checks: forwards a run's events to them, then waits for the swarm to settle.
 
-The settling phase ends as soon as no check misses anything. It is left out if a fault never ends or
-no quorum is left, and the run is then undecided.
+The settling phase ends as soon as every check is satisfied. It is skipped if a fault never ends or
+the quorum is lost, and the run is then undecided.
 """
 
 from __future__ import annotations
@@ -9,34 +9,34 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import get_args
 
-from simswarm.check.invariant import Announce, notify, stop
+from simswarm.check.invariant import Announce, call_handler, stop_invariants
 from simswarm.runner.client import Exchange
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.outcome.answers.control import AnswersAreTrue
-from simswarm.runner.outcome.answers.logs import LogsAreComplete
-from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.base import SETTLING_LIMIT, OutcomeCheck, RunContext
 from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.idle import GossipBecomesIdle
 from simswarm.runner.outcome.network.requests import RequestsSucceed
-from simswarm.runner.outcome.network.rest import GossipComesToRest
-from simswarm.runner.outcome.network.tables import TablesAreRight
-from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
+from simswarm.runner.outcome.network.tables import TablesMatchContainers
+from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsFinish
 from simswarm.runner.outcome.operations.cluster import (
     NO_QUORUM,
-    CallsAreAnswered,
+    CallsGetResponses,
     ManagersCatchUp,
-    NodeStatesBecomeTrue,
+    NodeStatesConverge,
 )
 from simswarm.runner.outcome.operations.jobs import JobsComplete
-from simswarm.runner.outcome.operations.removals import DrainsEnd, RemovalsEnd
-from simswarm.runner.outcome.operations.roles import MembershipChangesEnd
+from simswarm.runner.outcome.operations.removals import DrainsFinish, RemovalsFinish
+from simswarm.runner.outcome.operations.roles import MembershipChangesFinish
 from simswarm.runner.outcome.operations.services import ServicesReachTheirReplicas
-from simswarm.runner.outcome.operations.updates import UpdatesEnd
-from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
+from simswarm.runner.outcome.operations.updates import UpdatesFinish
+from simswarm.runner.outcome.operations.volumes import VolumeOperationsFinish
+from simswarm.runner.outcome.responses.control import ResponsesAreCorrect
+from simswarm.runner.outcome.responses.logs import LogsAreComplete
 from simswarm.runner.outcome.work.bounds import WorkStaysWithinBounds
 from simswarm.runner.outcome.work.task_history import TaskHistoryIsKept
 from simswarm.runner.outcome.work.task_pace import TasksAdvancePromptly
@@ -54,24 +54,24 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
     TasksGetTheirNetworks,
     OneGossipGroup,
-    TablesAreRight,
+    TablesMatchContainers,
     RequestsSucceed,
-    GossipComesToRest,
+    GossipBecomesIdle,
     # operations
     ManagersCatchUp,
-    NodeStatesBecomeTrue,
-    CallsAreAnswered,
-    MembershipChangesEnd,
-    RotationsEnd,
+    NodeStatesConverge,
+    CallsGetResponses,
+    MembershipChangesFinish,
+    RotationsFinish,
     CertificatesAreRenewed,
     ServicesReachTheirReplicas,
-    UpdatesEnd,
+    UpdatesFinish,
     JobsComplete,
-    RemovalsEnd,
-    DrainsEnd,
-    VolumeOperationsEnd,
-    # answers
-    AnswersAreTrue,
+    RemovalsFinish,
+    DrainsFinish,
+    VolumeOperationsFinish,
+    # responses
+    ResponsesAreCorrect,
     LogsAreComplete,
     # tasks and nodes
     FailedTasksHaveCauses,
@@ -84,114 +84,123 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     TaskHistoryIsKept,
     WorkStaysWithinBounds,
 )
-_REPEATED = {kind.__name__ for kind in (*get_args(RaftMessage), Heartbeat, UpdateTaskStatus)}
-"""The kinds of messages that are sent again if no answer comes."""
+_RETRANSMITTED = {kind.__name__ for kind in (*get_args(RaftMessage), Heartbeat, UpdateTaskStatus)}
+"""The message types that a sender retransmits if it receives no response."""
 OUTCOME = "outcome"
-"""The name and kind of the result which says that a run's end wasn't judged."""
+"""The name and kind of the "undecided" result for a run whose final state was not checked."""
 _VIOLATED = "an invariant was violated"
 
 
 class OutcomeChecks:
-    """The checks by outcome of one run."""
+    """Runs all outcome checks of a simulation, and waits at its end for the swarm to converge."""
 
     def __init__(
-        self, run: Observed, timeline: Timeline, actions: EventExecutor, announce: Announce
+        self, run: RunContext, timeline: Timeline, actions: EventExecutor, announce: Announce
     ) -> None:
         self._run, self._timeline, self._actions = run, timeline, actions
         self.checks = tuple(check(run) for check in CHECKS)
         self.unsettled = "the run ended early"
-        """The reason why the state at the end wasn't judged; empty if it was."""
+        """The reason why the final state was not evaluated, or "" if it was."""
         self.settling_began: Instant | None = None
         """The end of the scenario itself, in nanoseconds since t = 0."""
-        self._interested: dict[str, list[OutcomeCheck]] = {}
-        """The checks that follow each kind of record."""
+        self._subscribers: dict[str, list[OutcomeCheck]] = {}
+        """Trace record kind → the checks that subscribe to it."""
         for check in self.checks:
             check.announce = announce
 
     @property
-    def excused(self) -> list[str]:
-        """The names of the quirks that a check had to allow for."""
-        return sorted({quirk.label for check in self.checks for quirk in check.excused})
+    def exemptions(self) -> list[str]:
+        """The sorted names of the Docker quirks for which a check granted an exemption."""
+        return sorted({quirk.label for check in self.checks for quirk in check.exemptions})
 
-    def open_questions(self, now: Instant) -> list[ExpectationResult]:
-        """Return an undecided result if the end wasn't judged, unless the run has failed anyway."""
+    def build_undecided_results(self, now: Instant) -> list[ExpectationResult]:
+        """Return an "undecided" result if a run without violations had no final state check."""
         if self.unsettled in ("", _VIOLATED):
             return []
-        message = f"the end wasn't judged: {self.unsettled}"
+        message = f"the final state was not evaluated: {self.unsettled}"
         return [ExpectationResult(OUTCOME, OUTCOME, "undecided", now, None, None, message, 0)]
 
     def on_record(self, record: TraceRecord) -> None:
-        """Pass a trace record to the checks that follow its kind."""
+        """Forward a trace record to the checks that subscribe to its kind."""
         kind = record.kind
-        if kind not in self._interested:
-            self._interested[kind] = [
+        if kind not in self._subscribers:
+            self._subscribers[kind] = [
                 check for check in self.checks if kind.startswith(check.record_kinds)
             ]
-        for check in self._interested[kind]:
-            notify(check, check.on_record, record)
+        for check in self._subscribers[kind]:
+            call_handler(check, check.on_record, record)
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         """Pass the changes of a committed entry to all checks."""
         for check in self.checks:
-            notify(check, check.on_committed, changes)
+            call_handler(check, check.on_committed, changes)
 
-    def on_answer(self, exchange: Exchange) -> None:
-        """Pass the answer to a client's request to all checks."""
+    def on_response(self, exchange: Exchange) -> None:
+        """Forward the response to a client's request to all checks."""
         for check in self.checks:
-            notify(check, check.on_answer, exchange)
+            call_handler(check, check.on_response, exchange)
 
     def settle(self, run_one_second: Callable[[], None]) -> None:
-        """Run the swarm until it has achieved everything; what it lacks at the limit is a
-        violation."""
+        """Advance the simulation until all checks are satisfied; on timeout, report violations."""
         self.settling_began = self._run.view.now
         missing: dict[OutcomeCheck, str] = {}
         self.unsettled = self._wait_for_faults_to_end(run_one_second)
         for _ in range(SETTLING_LIMIT // SECOND):
-            self.unsettled = self.unsettled or self._obstacle()
-            if self.unsettled or not (missing := self._missing()):
+            self.unsettled = self.unsettled or self._find_obstacle()
+            if self.unsettled or not (missing := self._collect_unmet_conditions()):
                 return
             run_one_second()
-        for check, what in missing.items():
-            check.fail(f"{format_duration(SETTLING_LIMIT)} after the last fault, {what}")
+        for check, description in missing.items():
+            check.fail(f"{format_duration(SETTLING_LIMIT)} after the last fault, {description}")
 
     def _wait_for_faults_to_end(self, run_one_second: Callable[[], None]) -> str:
-        """Run until all faults with a duration are undone and all machines have booted. Return the
-        reason if that takes too long."""
+        """Run until all temporary faults have ended and all machines have booted.
+
+        Return an explanation on timeout, and "" otherwise.
+        """
         for _ in range(SETTLING_LIMIT // SECOND):
             if self._timeline.next_due is None and not self._run.view.truth.booting:
                 return ""
             run_one_second()
-        return "a fault lasts too long"
+        return "a fault was still active when the settling phase timed out"
 
-    def _obstacle(self) -> str:
-        """Say why the swarm needn't achieve anything; empty if it must."""
+    def _find_obstacle(self) -> str:
+        """Return a legitimate reason why the swarm may never converge, or "" if there is none."""
         view = self._run.view
         if any(invariant.violations for invariant in self._run.monitor.invariants):
             return _VIOLATED
-        if faults := self._actions.faults_in_force() or self._actions.machine_faults.wrong_timing():
+        if (
+            faults := self._actions.describe_faults_except_crashes()
+            or self._actions.machine_faults.describe_timing_faults()
+        ):
             return faults[0]
-        if lost := _lost_for_good(self._run.scenario):
-            return f"a link has dropped {lost[0]}, which nobody sends again"
+        if lost := _find_unrecoverable_message_drops(self._run.scenario):
+            return f"a link has dropped {lost[0]}, which is never retransmitted"
         if not any(map(view.reaches_quorum, view.members)):
             return NO_QUORUM
-        return next(iter(self._ask(lambda check: check.obstacle()).values()), "")
+        return next(iter(self._query_checks(lambda check: check.find_obstacle()).values()), "")
 
-    def _missing(self) -> dict[OutcomeCheck, str]:
-        return self._ask(lambda check: check.missing())
+    def _collect_unmet_conditions(self) -> dict[OutcomeCheck, str]:
+        return self._query_checks(lambda check: check.find_unmet_condition())
 
-    def _ask(self, question: Callable[[OutcomeCheck], str]) -> dict[OutcomeCheck, str]:
-        """Return the checks' answers that aren't empty."""
-        found = {}
+    def _query_checks(self, query: Callable[[OutcomeCheck], str]) -> dict[OutcomeCheck, str]:
+        """Call `query` on each active check, and return the non-empty results by check."""
+        results = {}
         for check in self.checks:
             try:
-                if not check.stopped and (what := question(check)):
-                    found[check] = what
-            except Exception as error:  # as in `notify`: the rule is then unknown
-                stop([check], error)
-        return found
+                if not check.stopped and (description := query(check)):
+                    results[check] = description
+            except Exception as error:  # as in `call_handler`: the rule is then unknown
+                stop_invariants([check], error)
+        return results
 
 
-def _lost_for_good(scenario: Scenario) -> list[str]:
-    """Return the kinds of messages that a scenario drops, and whose senders rely on TCP."""
-    links = (one.action for one in scenario.events if isinstance(one.action, actions.LinkFault))
-    return [kind for link in links for kind in link.drop or () if kind not in _REPEATED]
+def _find_unrecoverable_message_drops(scenario: Scenario) -> list[str]:
+    """Return the message types that a scenario drops and that senders never retransmit.
+
+    Their senders rely on TCP for delivery.
+    """
+    links = (
+        event.action for event in scenario.events if isinstance(event.action, actions.LinkFault)
+    )
+    return [kind for link in links for kind in link.drop or () if kind not in _RETRANSMITTED]

@@ -1,13 +1,14 @@
-"""Finds the periods in which nothing is wrong, so that a check may demand prompt work.
+"""Finds the fault-free periods of a run, during which checks may enforce latency bounds.
 
-    a fault begins ──> it ends ──aftermath──> calm ──> the next fault, election or change of members
+    fault begins ──> fault ends ──recovery──> quiescent ──> next fault, election or member change
 
-Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
-The aftermath of a network fault lasts until the messages that it has delayed have arrived, and at
-least as long as the fault itself, because retries double their waits. A swarm on a slow or lossy
-network, or with wrong clocks, is never calm.
+Network faults and manager faults affect the whole swarm; a worker's fault affects only that worker.
+Recovery from a network fault lasts until the delayed messages have arrived, and at least as long as
+the fault itself, because retries back off exponentially. A swarm on a slow or lossy network, or
+with inaccurate clocks, is never quiescent.
 
-Not here: the much longer time in which a fault may explain a difference (`causes/calm.py`).
+`causes/quiescence.py` tracks the much longer period in which a fault may explain a difference
+between a node and the store.
 """
 
 from __future__ import annotations
@@ -16,10 +17,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.check.swarm.deadlines import NEVER
-from simswarm.runner.sim_settings import network_profile
+from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Cluster
-from simswarm.scenario.model.event import select_verbs
+from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.effects import Deliver, Effect, Input
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
@@ -33,8 +34,8 @@ from simswarm.worlds.sim.network.profiles import lan, perfect
 from simswarm.worlds.sim.world import World
 
 SWARM = ""
-"""In place of a node's name: all nodes."""
-_LEAVING_ACTIONS = select_verbs(lambda action: "departures" in action.involves)
+"""A sentinel used in place of a node name for faults that affect the whole swarm."""
+_LEAVING_ACTIONS = filter_action_keys(lambda action: "departures" in action.involves)
 (_HEARTBEAT_REPLY,) = codec.tags(HeartbeatReply)
 _LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 _DISK_FAULTS = ("slow", "full", "error", "failing")
@@ -44,71 +45,82 @@ class _Fault(NamedTuple):
     node: str
     since: Instant
     delay: Duration
-    """The longest time for which it holds back a call, a write or a step."""
+    """The longest time by which the fault delays a call, a write or a step."""
 
 
 class Disturbances:
-    """Observes a world's faults and heartbeats. Times are those of the checks' clock."""
+    """Tracks faults, elections and heartbeats to determine since when each node is quiescent.
+
+    All times use the outcome checks' clock.
+    """
 
     def __init__(
         self, world: World, view: ClusterView, cluster: Cluster, clock: Callable[[], Instant]
     ) -> None:
         self._world, self._truth, self._now = world, view.truth, clock
         self._faults: dict[tuple[str, object], _Fault] = {}
-        self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
-        """Node or `SWARM` → the end of the aftermath of its last fault."""
+        self._ended: dict[str, Instant] = {SWARM: 0 if _has_low_latency(cluster) else NEVER}
+        """Node or `SWARM` → the end of the recovery period of its last fault."""
         self._skews: dict[str, Duration] = {}
         self._dropping: set[object] = set()
         """The faults that drop messages of some kinds without breaking their connection."""
         self._survivors: set[str] = set()
         """Nodes whose containers have outlived their engine."""
         self._tick = cluster.raft.tick
-        self._elected: Instant = 0
+        self._elected_at: Instant = 0
         self._managers: set[str] = set()
         """The nodes that are or were managers."""
         self._sessions: dict[str, tuple[Instant, Instant]] = {}
-        """Node → when its session was opened, and when its last heartbeat was answered."""
+        """Node → (time its session was opened, time of its last heartbeat response)."""
         self._interrupted: set[str] = set()
-        """Nodes that crashed while they registered. Unlike in Docker, the answer may reach their
-        next process, whose session is then replaced just after its first heartbeat."""
+        """Nodes that crashed while registering. Unlike in Docker, the response may reach the
+        restarted process, whose session is then replaced just after its first heartbeat.
+        """
         self.is_forced_cluster = False
         """True after `--force-new-cluster`, which undoes committed changes."""
 
-    def faultless_since(self, node: str = SWARM) -> Instant:
-        """Return the time since which no fault has affected the managers or this node; `NEVER`
-        while one does."""
+    def fault_free_since(self, node: str = SWARM) -> Instant:
+        """Return the time since which no fault has affected the managers or this node.
+
+        Return `NEVER` while such a fault is active.
+        """
         hit = (fault.node for fault in self._faults.values())
         if any(name in (SWARM, node) or name in self._managers for name in hit):
             return NEVER
         return max(self._ended[SWARM], self._ended.get(node, 0))
 
-    def since(self, node: str = SWARM) -> Instant:
-        """Like `faultless_since`, but elections and transfers of leadership end the calm, too."""
-        return max(self.faultless_since(node), self._elected)
+    def quiescent_since(self, node: str = SWARM) -> Instant:
+        """Return the time since which a node has seen no fault, election or leadership transfer.
+
+        Return `NEVER` while a fault is active.
+        """
+        return max(self.fault_free_since(node), self._elected_at)
 
     def connected_since(self, node: str) -> Instant:
-        """Return the time since which a node has been calm and in a session; `NEVER` unless a
-        heartbeat was answered in that time."""
-        opened, answered = self._sessions.get(node, (NEVER, 0))
-        since = max(opened, self.since(node))
-        return since if answered > since and node not in self._truth.stopping else NEVER
+        """Return the time since which a node has been quiescent with an open session.
+
+        Return `NEVER` if the node has not received a heartbeat response since then.
+        """
+        opened, responded = self._sessions.get(node, (NEVER, 0))
+        since = max(opened, self.quiescent_since(node))
+        return since if responded > since and node not in self._truth.stopping else NEVER
 
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing: a record reports the boot."""
+        """Do nothing: boots are handled through their trace records."""
 
     def on_crash(self, host: Host) -> None:
-        """Forget a node's session."""
+        """Discard the recorded dispatcher session of a node that has crashed."""
         if self._sessions.pop(host.name, None) is None:
             self._interrupted.add(host.name)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Note transfers of leadership, and responses to heartbeats."""
+    def on_step(self, host: Host, step_input: Input, effects: list[Effect]) -> None:
+        """Record leadership transfers and heartbeat responses."""
         manager = host.node.lifecycle.manager if isinstance(host.node, Node) else None
         if manager is not None and manager.replica.consensus.raw.raft.transferee:
-            self._elected = self._now() + self._tick  # writes may wait until its next tick
-        if type(given) is not Deliver or codec.tag_of(given.frame) != _HEARTBEAT_REPLY:
+            self._elected_at = self._now() + self._tick  # writes may wait until its next tick
+        if type(step_input) is not Deliver or codec.peek_tag(step_input.frame) != _HEARTBEAT_REPLY:
             return
         if host.name in self._interrupted:
             self._interrupted.remove(host.name)
@@ -116,32 +128,32 @@ class Disturbances:
             self._sessions[host.name] = self._sessions[host.name][0], self._now()
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow faults, elections and sessions."""
+        """Track faults, elections and dispatcher sessions."""
         kind, node = record.kind, record.node
         if kind.startswith(("network.", "switch.")):
-            self._on_network(record)
+            self._on_network_record(record)
         elif kind.startswith(("process.", "disk.", "clock.")):
-            self._on_machine(record)
+            self._on_machine_record(record)
         elif kind == "agent.session":
             self._sessions.pop(node, None)
             if record.get("to") == "open":
                 self._sessions[node] = self._now(), 0
         elif kind == "raft.role":
-            self._elected = self._now()
+            self._elected_at = self._now()
             self._managers.add(node)
         elif kind in ("raft.member", "node.manager"):
-            self._disturb(SWARM)
+            self._record_disturbance(SWARM)
         elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
-            self._disturb(node)
+            self._record_disturbance(node)
         elif kind == "node.certificate":  # it has expired
-            self._set(node, "certificate", is_on=True)
+            self._set_fault_active(node, "certificate", is_on=True)
         elif kind == FORCED_NEW_CLUSTER:
             self.is_forced_cluster = True
             self._ended[SWARM] = NEVER
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
-    def _on_network(self, record: TraceRecord) -> None:
+    def _on_network_record(self, record: TraceRecord) -> None:
         fault = record.get("fault", None)
         match record.kind:
             case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
@@ -149,79 +161,99 @@ class Disturbances:
             case "network.partition" | "network.link":
                 # on a slow link, one of Raft's calls may hold up the next until it times out
                 is_slow = any(record.get(name, 0) for name in ("latency", "jitter", "bandwidth"))
-                self._set(SWARM, fault, is_on=True, delay=SEND_TIMEOUT if is_slow else 0)
+                self._set_fault_active(
+                    SWARM, fault, is_on=True, delay=SEND_TIMEOUT if is_slow else 0
+                )
                 if record.get("drop", None):
                     self._dropping.add(fault)
             case "network.heal" if fault is not None:
-                self._set(SWARM, fault, is_on=False)
+                self._set_fault_active(SWARM, fault, is_on=False)
                 return
             case "network.heal" if not record.get("groups"):
                 if len(record.get("targets")) == len(self._world.hosts):
                     for _, healed in [key for key in self._faults if key[0] == SWARM]:
                         if not isinstance(healed, tuple):
-                            self._set(SWARM, healed, is_on=False)
+                            self._set_fault_active(SWARM, healed, is_on=False)
             case "switch.crash" | "switch.restart":
-                self._set(SWARM, record.get("targets"), is_on=record.kind == "switch.crash")
-        self._disturb(SWARM)
+                self._set_fault_active(
+                    SWARM, record.get("targets"), is_on=record.kind == "switch.crash"
+                )
+        self._record_disturbance(SWARM)
 
-    def _on_machine(self, record: TraceRecord) -> None:
+    def _on_machine_record(self, record: TraceRecord) -> None:
         node = record.node
         match record.kind:
             case "process.pause" | "process.resume":
-                self._set(node, "pause", is_on=record.kind == "process.pause")
+                self._set_fault_active(node, "pause", is_on=record.kind == "process.pause")
             case "process.crash":
-                self._set(node, "pause", is_on=False)
+                self._set_fault_active(node, "pause", is_on=False)
                 if record.get("containers") is not None:
                     self._survivors.add(node)
             case "process.restart" if node in self._survivors:
-                # the engine may first stop these containers, and answers only then
+                # the engine may first stop these containers, and responds only afterwards
                 self._survivors.remove(node)
                 self._ended[node] = max(self._ended.get(node, 0), self._now() + RESTORE_GRACE)
             case "process.slow":
                 delay = record.get("service_time") or 0
-                self._set(node, "slow", is_on=delay > 0, delay=delay)
+                self._set_fault_active(node, "slow", is_on=delay > 0, delay=delay)
             case "process.late" if record.get("lateness"):
-                self._set(node, "late", is_on=True)  # for ever: a timer may be late by any time
+                self._set_fault_active(
+                    node, "late", is_on=True
+                )  # permanent: the delay is unbounded
             case "disk.fault" if record.get("slower"):
-                self._set(node, "late", is_on=True)  # and so may a write that has begun
+                self._set_fault_active(node, "late", is_on=True)  # likewise for a write in progress
             case "disk.fault" if not record.get("corrupt"):
                 is_on = any(map(record.get, _DISK_FAULTS))
-                self._set(node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0))
+                self._set_fault_active(
+                    node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0)
+                )
             case "clock.fault":
                 moved = (record.get("skew") or 0) + (record.get("jump") or 0)
                 skew = self._skews[node] = self._skews.get(node, 0) + moved
-                self._set(node, "skew", is_on=skew != 0)
+                self._set_fault_active(node, "skew", is_on=skew != 0)
                 if (drift := record.get("drift")) is not None:
-                    self._set(node, "drift", is_on=drift != 0)
-        self._disturb(node)
+                    self._set_fault_active(node, "drift", is_on=drift != 0)
+        self._record_disturbance(node)
 
-    def _set(self, node: str, name: object, *, is_on: bool, delay: Duration = 0) -> None:
-        """Begin or end a fault."""
+    def _set_fault_active(
+        self, node: str, name: object, *, is_on: bool, delay: Duration = 0
+    ) -> None:
+        """Mark a fault as active or as ended. Ending a fault starts its recovery period."""
         now, known = self._now(), self._faults.pop((node, name), None)
         if is_on:
             since, longest = (now, 0) if known is None else known[1:]
             self._faults[node, name] = _Fault(node, since, max(delay, longest))
         elif known is not None:
-            waits = (now - known.since, self._world.network_backlog()) if node == SWARM else ()
-            self._disturb(node, max((known.delay, *waits)))
+            waits = (
+                (now - known.since, self._world.compute_network_drain_time())
+                if node == SWARM
+                else ()
+            )
+            self._record_disturbance(node, max((known.delay, *waits)))
             if name in self._dropping:
-                self._sessions.clear()  # one that has lost a message may never notice it
+                self._sessions.clear()  # a session may never detect that it lost a message
 
-    def _disturb(self, node: str, aftermath: Duration = 0) -> None:
+    def _record_disturbance(self, node: str, recovery_time: Duration = 0) -> None:
         scope = SWARM if node in self._managers else node
-        self._ended[scope] = max(self._ended.get(scope, 0), self._now() + aftermath)
+        self._ended[scope] = max(self._ended.get(scope, 0), self._now() + recovery_time)
 
 
-def _is_fast(cluster: Cluster) -> bool:
-    """Return True if messages and writes take milliseconds, and all clocks are right."""
-    is_exact = not any(one.skew or one.drift_ppm or one.service_time for one in cluster.machines)
-    return is_exact and cluster.topology is None and network_profile(cluster) in (lan(), perfect())
+def _has_low_latency(cluster: Cluster) -> bool:
+    """Return True if messages and writes take milliseconds, and all clocks are accurate."""
+    is_exact = not any(
+        machine.skew or machine.drift_ppm or machine.service_time for machine in cluster.machines
+    )
+    return (
+        is_exact
+        and cluster.topology is None
+        and build_network_profile(cluster) in (lan(), perfect())
+    )
 
 
-def leaving_nodes(record: TraceRecord, everyone: Sequence[str]) -> Sequence[str]:
-    """Return the nodes that an `event` record may tell to give up their swarm and containers."""
+def find_leaving_nodes(record: TraceRecord, all_nodes: Sequence[str]) -> Sequence[str]:
+    """Return the nodes that may leave the swarm as a result of a scenario event."""
     action, text = record.get("action"), record.get("text") or ""
     is_command = action == "docker" and any(words in text for words in _LEAVING_COMMANDS)
     if action in _LEAVING_ACTIONS or is_command:
-        return record.get("targets") or everyone
+        return record.get("targets") or all_nodes
     return ()

@@ -1,5 +1,6 @@
-"""Reads and writes run bundles: zip files that contain a run's scenario, trace and result, and
-nothing executable.
+"""Reads and writes run bundles: zip files with a run's scenario, trace and result.
+
+A bundle contains nothing executable:
 
     scenario.lock.yaml   the scenario with every default, stack and random choice written out
     trace.ndjson.gz      the trace, one JSON object a line
@@ -11,7 +12,7 @@ Invariants:
     I1. Equal runs give equal files, except `result.json` and `meta.json`, which hold the timing.
     I2. Opening reads JSON, YAML and text, with a limit on what is unpacked; nothing is evaluated.
 
-Not here: running again from a bundle (`cli/replay.py`).
+Replaying a bundle is implemented in `cli/replay.py`.
 """
 
 from __future__ import annotations
@@ -34,9 +35,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import msgspec
 
-from simswarm.files.userfiles import open_file, replacing, unpacked_lines
+from simswarm.files.userfiles import open_file, read_gzip_lines, replace_atomically
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.trace import TraceRecord, record_of
+from simswarm.swarm.base.trace import TraceRecord, create_trace_record
 from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
 from simswarm.worlds.sim.trace_store import TraceStore
 
@@ -50,8 +51,11 @@ LOCK, TRACE, RESULT, META = "scenario.lock.yaml", "trace.ndjson.gz", "result.jso
 VIEWS = "views"
 MAX_PARTS = 1_000
 BASE_BYTES, MAX_RATIO = 16_000_000, 100
-"""The parts of a bundle may have `BASE_BYTES` bytes and `MAX_RATIO` times the size of the bundle.
-The trace counts as it is in the bundle, packed; `userfiles.py` limits what it unpacks to."""
+"""The limits that guard against zip bombs.
+
+A bundle's entries may total `BASE_BYTES` plus `MAX_RATIO` times the bundle's file size. The trace
+counts with its gzipped size; `userfiles.py` limits its decompressed size.
+"""
 UNREADABLE = (
     *(OSError, EOFError, ValueError, RuntimeError, struct.error, zlib.error, lzma.LZMAError),
     zipfile.BadZipFile,
@@ -60,15 +64,15 @@ UNREADABLE = (
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 _VERSION = r"\A[0-9][0-9A-Za-z.+]{0,39}\Z"
 _RUN_COMMAND = re.compile(r"""simswarm run (?:[\w@%+=:,./ -]|'[^']*'|"'"|\$'(?:[^'\\]|\\.)*')+""")
-"""A command whose arguments are all quoted, so that a shell runs nothing else."""
+"""Matches a command line whose arguments are all quoted, which rules out shell injection."""
 
 
-class _MetaFields(msgspec.Struct):
+class _BundleMetadata(msgspec.Struct):
     """The fields of `meta.json` that commands print or compute with."""
 
     format: int
     simswarm: Annotated[str, msgspec.Meta(pattern=_VERSION)] = "0"
-    engine: int = 0
+    model_version: int = 0
     command: str = ""
     live: bool = False
     load: float | None = None
@@ -79,12 +83,12 @@ class BundleError(ScenarioError):
     """The file is missing, damaged, or not a run bundle."""
 
 
-def bundle_name(scenario: str, seed: int, digest: str) -> str:
+def format_bundle_name(scenario: str, seed: int, digest: str) -> str:
     """Return `NAME-SEED-DIGEST.swrun`, with six digits of the digest."""
     return f"{scenario}-{seed}-{digest.removeprefix('sha256:')[:6]}{SUFFIX}"
 
 
-def trace_lines(records: Iterable[TraceRecord]) -> Iterator[bytes]:
+def serialize_trace(records: Iterable[TraceRecord]) -> Iterator[bytes]:
     """Return the trace as NDJSON lines."""
     for record in records:
         yield record.line() + b"\n"
@@ -92,9 +96,9 @@ def trace_lines(records: Iterable[TraceRecord]) -> Iterator[bytes]:
 
 def write_trace(path: Path, records: Iterable[TraceRecord]) -> None:
     """Write a trace as NDJSON; compressed if the name ends in `.gz`."""
-    lines = trace_lines(records)
-    with replacing(path) as file:
-        file.writelines(_compress(lines) if path.suffix == ".gz" else lines)
+    lines = serialize_trace(records)
+    with replace_atomically(path) as file:
+        file.writelines(_compress_lines(lines) if path.suffix == ".gz" else lines)
 
 
 def write_bundle(
@@ -113,21 +117,23 @@ def write_bundle(
         trace_hash.update(line)
         return line
 
-    with replacing(path) as file, zipfile.ZipFile(file, "w") as archive:
-        _put(archive, LOCK, lock.encode())
-        with archive.open(_part(TRACE, zipfile.ZIP_STORED), "w") as trace:
-            trace.writelines(_compress(map(hash_line, trace_lines(records))))
+    with replace_atomically(path) as file, zipfile.ZipFile(file, "w") as archive:
+        _write_entry(archive, LOCK, lock.encode())
+        with archive.open(_build_zip_info(TRACE, zipfile.ZIP_STORED), "w") as trace:
+            trace.writelines(_compress_lines(map(hash_line, serialize_trace(records))))
         for number, view in enumerate(views):
-            _put(archive, f"views/{number:04d}.json", _json(view))
+            _write_entry(archive, f"views/{number:04d}.json", _encode_json(view))
         index = [{"t": view["t"], "file": f"{at:04d}.json"} for at, view in enumerate(views)]
-        _put(archive, "views/index.json", _json({"views": index}))
-        _put(archive, RESULT, _json(result))
+        _write_entry(archive, "views/index.json", _encode_json({"views": index}))
+        _write_entry(archive, RESULT, _encode_json(result))
         checksums = _compute_checksums(lock, views, result) | {TRACE: trace_hash.hexdigest()}
-        _put(archive, META, _json({"format": FORMAT, **meta, "checksums": checksums}))
+        _write_entry(
+            archive, META, _encode_json({"format": FORMAT, **meta, "checksums": checksums})
+        )
 
 
 def _compute_checksums(lock: str, views: Sequence[Json], result: Json) -> dict[str, str]:
-    """Hash the content of parts, whatever the layout of their JSON."""
+    """Return checksums of the bundle's entries that don't depend on JSON formatting."""
     claims = {key: value for key, value in result.items() if key not in ("timing", "bundle")}
     # The round trip turns all keys into strings, which sort the same after reading.
     parts = json.loads(json.dumps({LOCK: lock, VIEWS: views, RESULT: claims}))
@@ -137,43 +143,43 @@ def _compute_checksums(lock: str, views: Sequence[Json], result: Json) -> dict[s
     }
 
 
-def _put(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
-    archive.writestr(_part(name, zipfile.ZIP_DEFLATED), data)
+def _write_entry(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
+    archive.writestr(_build_zip_info(name, zipfile.ZIP_DEFLATED), data)
 
 
-def _part(name: str, compression: int) -> zipfile.ZipInfo:
+def _build_zip_info(name: str, compression: int) -> zipfile.ZipInfo:
     info = zipfile.ZipInfo(name, _EPOCH)
     info.compress_type = compression
     info.external_attr = 0o644 << 16
     return info
 
 
-def _compress(lines: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the parts of a gzip file, without ever holding all lines."""
+def _compress_lines(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """Gzip the lines incrementally, and yield the compressed chunks."""
     packer = zlib.compressobj(6, wbits=16 + zlib.MAX_WBITS)
     yield from filter(None, map(packer.compress, lines))
     yield packer.flush()
 
 
-def _json(value: Any) -> bytes:
+def _encode_json(value: Any) -> bytes:
     # With `indent`, the standard library falls back to an encoder in pure Python.
     return msgspec.json.format(json.dumps(value, ensure_ascii=False).encode(), indent=1) + b"\n"
 
 
 class Bundle:
-    """A bundle that was opened. Its trace stays packed, and is unpacked line by line."""
+    """An opened run bundle. Its trace stays compressed, and is decompressed line by line."""
 
     def __init__(self, path: Path) -> None:
         """Open a bundle.
 
         Raises:
-            BundleError: no such file, or it is no bundle.
+            BundleError: The file doesn't exist, or is not a bundle.
         """
         self.path = path
         try:
             with open_file(path) as stream, zipfile.ZipFile(stream) as archive:
                 max_bytes = BASE_BYTES + MAX_RATIO * stream.seek(0, io.SEEK_END)
-                self._parts = _unpacked(archive, max_bytes)
+                self._parts = _read_bundle_members(archive, max_bytes)
         except FileNotFoundError:
             raise BundleError(f"{path}: there is no such file") from None
         except OSError as error:
@@ -184,26 +190,28 @@ class Bundle:
         if missing:
             raise BundleError(f"{path}: not a run bundle ({missing[0]} is missing)")
         try:
-            msgspec.convert(self.meta, _MetaFields)
+            msgspec.convert(self.meta, _BundleMetadata)
         except (msgspec.ValidationError, UnicodeError) as error:
             raise BundleError(f"{path}: {META} is damaged ({error})") from None
         if self.meta.get("format") != FORMAT:
-            raise BundleError(f"{path}: a bundle of format {self.meta.get('format')}, not {FORMAT}")
+            raise BundleError(
+                f"{path}: unsupported bundle format {self.meta.get('format')}; expected {FORMAT}"
+            )
 
     @property
     def lock(self) -> str:
-        """The locked scenario."""
+        """The locked scenario, which reproduces the run with all defaults filled in."""
         return self._parts[LOCK].decode(errors="replace")
 
     @property
     def result(self) -> Json:
-        """The result."""
-        return self._object(RESULT)
+        """The run's result, as stored in `result.json`."""
+        return self._read_json_object(RESULT)
 
     @property
     def meta(self) -> Json:
         """The versions, the digest and the options of the run."""
-        return self._object(META)
+        return self._read_json_object(META)
 
     @property
     def command(self) -> str:
@@ -215,9 +223,9 @@ class Bundle:
 
     @property
     def views(self) -> list[Json]:
-        """Summaries of state, in order of time."""
+        """Periodic summaries of the swarm's state, in chronological order."""
         names = sorted(name for name in self._parts if name.startswith("views/0"))
-        return [self._object(name) for name in names]
+        return [self._read_json_object(name) for name in names]
 
     @cached_property
     def edited_parts(self) -> tuple[str, ...]:
@@ -237,7 +245,7 @@ class Bundle:
 
     @property
     def integrity_problem(self) -> str | None:
-        """The reason not to believe the stored verdicts, if there is one."""
+        """The reason why the stored verdicts can't be trusted, or None if the checksums match."""
         if not isinstance(self.meta.get("checksums"), dict):
             return "the bundle has no checksums (it was edited, or saved by an older simswarm)"
         if self.edited_parts:
@@ -251,7 +259,7 @@ class Bundle:
             BundleError: the trace is damaged or too large.
         """
         try:
-            for line in unpacked_lines(io.BytesIO(self._parts[TRACE])):
+            for line in read_gzip_lines(io.BytesIO(self._parts[TRACE])):
                 yield line.rstrip(b"\n")
         except UNREADABLE as error:
             if isinstance(error, OSError) and error.errno == errno.EFBIG:
@@ -264,7 +272,7 @@ class Bundle:
         Raises:
             BundleError: the trace is damaged, or has a kind or field that is not declared.
         """
-        for number, (_, record) in enumerate(self.pairs(), 1):
+        for number, (_, record) in enumerate(self.iter_raw_records(), 1):
             names = [name for name in record if name not in ("t", "node", "kind")]
             try:
                 check_fields(record["kind"], tuple(names))
@@ -276,11 +284,11 @@ class Bundle:
             yield record
 
     def __iter__(self) -> Iterator[Json]:
-        """Yield the records, from the first one in every loop."""
+        """Return a new iterator over the trace records."""
         return self.records()
 
     def trace(self) -> Sequence[TraceRecord]:
-        """Return the records of the trace as the run had them, most of a long one in a file."""
+        """Return the trace as `TraceRecord` objects. A long trace is mostly kept on disk."""
         records = TraceStore()
         for record in self.records():
             t, node, kind = round(record.pop("t") * 1e9), record.pop("node"), record.pop("kind")
@@ -288,11 +296,11 @@ class Bundle:
                 (name, tuple(value) if isinstance(value, list) else value)
                 for name, value in record.items()
             )
-            records.append(record_of(t, node, kind, fields))
+            records.append(create_trace_record(t, node, kind, fields))
         return records
 
-    def pairs(self) -> Iterator[tuple[bytes, Json]]:
-        """Yield every line of the trace with its record, whose kind and fields may be unknown.
+    def iter_raw_records(self) -> Iterator[tuple[bytes, Json]]:
+        """Yield each raw trace line with its parsed JSON, without validating kinds or fields.
 
         Raises:
             BundleError: the trace is damaged.
@@ -303,11 +311,13 @@ class Bundle:
                 record = decode(line)
             except (msgspec.DecodeError, RecursionError) as error:
                 raise BundleError(f"{self.path}: its trace is damaged ({error})") from None
-            if not _is_record(record):
-                raise BundleError(f"{self.path}: its trace is damaged (no t, node and kind)")
+            if not _is_trace_record(record):
+                raise BundleError(
+                    f"{self.path}: its trace is damaged (a record is missing t, node or kind)"
+                )
             yield line, record
 
-    def _object(self, name: str) -> Json:
+    def _read_json_object(self, name: str) -> Json:
         try:
             found = json.loads(self._parts[name])
         except (ValueError, RecursionError) as error:
@@ -317,25 +327,25 @@ class Bundle:
         return found
 
 
-def _unpacked(archive: zipfile.ZipFile, max_bytes: int) -> dict[str, bytes]:
-    """Read the files of a bundle if they have a reasonable size; ignore others."""
-    parts = [info for info in archive.infolist() if _is_part(info.filename)]
+def _read_bundle_members(archive: zipfile.ZipFile, max_bytes: int) -> dict[str, bytes]:
+    """Read the known entries of a bundle's zip archive, enforcing the size limits."""
+    parts = [info for info in archive.infolist() if _is_bundle_member(info.filename)]
     total = sum(info.file_size for info in parts)
     if len(parts) > MAX_PARTS or total > max_bytes:
         limits = f"{MAX_PARTS:,} parts and {max_bytes:,} bytes"
         raise ValueError(f"too large: {len(parts):,} parts of {total:,} bytes, more than {limits}")
     if len({info.filename for info in parts}) < len(parts):
-        raise ValueError("a part is there twice")
+        raise ValueError("the archive has duplicate entries")
     if any(info.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED) for info in parts):
-        raise ValueError("a part is packed in a foreign way")
+        raise ValueError("an entry uses an unsupported compression method")
     return {info.filename: archive.read(info) for info in parts}
 
 
-def _is_part(name: str) -> bool:
+def _is_bundle_member(name: str) -> bool:
     return name in (LOCK, TRACE, RESULT, META) or name.startswith("views/")
 
 
-def _is_record(record: Any) -> bool:
+def _is_trace_record(record: Any) -> bool:
     return (
         isinstance(record, dict)
         and isinstance(record.get("t"), int | float)
@@ -344,40 +354,44 @@ def _is_record(record: Any) -> bool:
     )
 
 
-def compare(a: Bundle, b: Bundle) -> Json:
-    """Compare two bundles, outcome by outcome."""
-    one, other = a.result, b.result
+def compare_bundles(a: Bundle, b: Bundle) -> Json:
+    """Compare the verdicts and measurements of two run bundles."""
+    first, second = a.result, b.result
     expectations = [
-        {entry["name"]: entry for entry in run.get("expectations", [])} for run in (one, other)
+        {entry["name"]: entry for entry in run.get("expectations", [])} for run in (first, second)
     ]
-    services = [run.get("services", {}) for run in (one, other)]
-    failed = [_failed_requests(run) for run in (one, other)]
-    found: Json = {
-        "digests": [one.get("digest"), other.get("digest")],
-        "first_difference": first_difference(a, b),
-        "verdicts": [one.get("verdict"), other.get("verdict")],
-        "simulated_seconds": [one.get("simulated_seconds"), other.get("simulated_seconds")],
-        "leader_changes": [_elections(one), _elections(other)],
-        "expectations": _side_by_side(
+    services = [run.get("services", {}) for run in (first, second)]
+    failed = [_count_failed_requests(run) for run in (first, second)]
+    comparison: Json = {
+        "digests": [first.get("digest"), second.get("digest")],
+        "first_difference": find_first_difference(a, b),
+        "verdicts": [first.get("verdict"), second.get("verdict")],
+        "simulated_seconds": [first.get("simulated_seconds"), second.get("simulated_seconds")],
+        "leader_changes": [_count_elections(first), _count_elections(second)],
+        "expectations": _build_comparison_rows(
             expectations, verdicts="verdict", measured="measured", partial="partial"
         ),
-        "services": _side_by_side(services, running="running", image="image"),
+        "services": _build_comparison_rows(services, running="running", image="image"),
         "failed_requests": {to: [run.get(to) for run in failed] for to in failed[0] | failed[1]},
     }
     # Runs with one digest can still differ: in their expectations, or by an edit.
-    pairs = [found["digests"], found["verdicts"]]
-    pairs += [row[key] for row in found["expectations"] for key in ("verdicts", "measured")]
-    are_equal = found["first_difference"] is None and all(left == right for left, right in pairs)
-    return {"identical": are_equal and not (a.edited_parts or b.edited_parts), **found}
+    pairs = [comparison["digests"], comparison["verdicts"]]
+    pairs += [row[key] for row in comparison["expectations"] for key in ("verdicts", "measured")]
+    are_equal = comparison["first_difference"] is None and all(
+        left == right for left, right in pairs
+    )
+    return {"identical": are_equal and not (a.edited_parts or b.edited_parts), **comparison}
 
 
-def first_difference(a: Bundle, b: Bundle) -> Json | None:
-    """Return the first record in which two traces differ, from each of them; None if they are
-    equal. Times before t = 0 are compared from the first record on, since t = 0 itself depends on
-    how long the swarm takes to form or to converge."""
+def find_first_difference(a: Bundle, b: Bundle) -> Json | None:
+    """Return the first pair of records in which two traces differ, or None if they are equal.
+
+    Negative times are compared relative to the first record, because t = 0 depends on how long the
+    swarm takes to form or to converge.
+    """
     lead = None
     # Unknown kinds and fields are allowed, so that runs of different versions can be compared.
-    traces = [(record for _, record in bundle.pairs()) for bundle in (a, b)]
+    traces = [(record for _, record in bundle.iter_raw_records()) for bundle in (a, b)]
     for number, (left, right) in enumerate(zip_longest(*traces), 1):
         is_equal = left == right
         if left is not None and right is not None and max(left["t"], right["t"]) < 0:
@@ -390,22 +404,21 @@ def first_difference(a: Bundle, b: Bundle) -> Json | None:
     return None
 
 
-def _elections(result: Json) -> int:
+def _count_elections(result: Json) -> int:
     changes = result.get("raft", {}).get("leader_changes", [])
     return sum(change["at"] > 0 for change in changes)
 
 
-def _failed_requests(result: Json) -> dict[str, int]:
-    """Return the number of failed requests for each `to` of the flows."""
+def _count_failed_requests(result: Json) -> dict[str, int]:
+    """Return the number of failed requests for each traffic destination."""
     failed: dict[str, int] = {}
     for flow in result.get("traffic", []):
         failed[flow["to"]] = failed.get(flow["to"], 0) + flow["failed"]
     return failed
 
 
-def _side_by_side(runs: Sequence[Json], **fields: str) -> list[Json]:
-    """Return a row for each name, with fields of both runs; what only one has is None in the
-    other."""
+def _build_comparison_rows(runs: Sequence[Json], **fields: str) -> list[Json]:
+    """Return a row for each name with the fields of both runs, using None for missing values."""
     names = dict.fromkeys(name for run in runs for name in run)
     return [
         {"name": name}

@@ -1,4 +1,4 @@
-"""Name the values in which two JSON documents differ, such as two results or two scenarios."""
+"""Finds the values in which two JSON documents differ, such as two results or two scenarios."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
-from simswarm.swarm.base.printable import printable_inline
+from simswarm.swarm.base.printable import escape_for_single_line
 
 MAX_SHOWN_CHANGES = 8
 MAX_VALUE_LENGTH = 100
@@ -27,7 +27,7 @@ class ChangedValue(NamedTuple):
 
 
 def find_changes(old: object, new: object, path: tuple[str, ...] = ()) -> Iterator[ChangedValue]:
-    """Yield the innermost values that differ. The order of keys doesn't count."""
+    """Yield the leaf values that differ between two JSON documents, ignoring key order."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key in old | new:
             yield from find_changes(old.get(key), new.get(key), (*path, str(key)))
@@ -38,12 +38,12 @@ def find_changes(old: object, new: object, path: tuple[str, ...] = ()) -> Iterat
         yield ChangedValue(path, old, new)
 
 
-def list_changes(descriptions: Sequence[str]) -> str:
-    """Return the first descriptions as indented lines, and count the others."""
+def format_changes(descriptions: Sequence[str]) -> str:
+    """Format the first few change descriptions as indented lines, with a count of the rest."""
     lines = list(descriptions[:MAX_SHOWN_CHANGES])
     if omitted := len(descriptions) - len(lines):
         lines.append(f"and {omitted} more")
-    return "\n".join(f"  {printable_inline(line)}" for line in lines)
+    return "\n".join(f"  {escape_for_single_line(line)}" for line in lines)
 
 
 def _format_value(value: object) -> str:

@@ -1,9 +1,9 @@
-"""Compares a run with the digest that its file promises as `x-digest`.
+"""Compares a run's digest with the expected digest in its scenario file (`x-digest`).
 
-A run that misses the digest is not the recorded one, so it can't pass. A run that options have
-changed isn't expected to reach it.
+A run with a different digest is not the recorded run, so it can't pass. The comparison is skipped
+if options have changed the run.
 
-Not here: writing recordings (`serve/session.py`), comparing with a bundle (`cli/replay.py`).
+Recordings are written in `serve/session.py`, and compared with bundles in `cli/replay.py`.
 """
 
 from __future__ import annotations
@@ -11,43 +11,50 @@ from __future__ import annotations
 import re
 from typing import Literal, NamedTuple
 
-from simswarm.scenario.loading.write import scalar
+from simswarm.scenario.loading.write import format_scalar
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.edition import ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 
 class RecordedDigest(NamedTuple):
-    """The result of the comparison."""
+    """The result of comparing a run's digest with `x-digest`."""
 
     expected: str
     outcome: Literal["same", "different", "not compared"]
     message: str
 
 
-def compare_digest(scenario: Scenario, digest: str, *, is_changed: bool) -> RecordedDigest | None:
+def compare_digest(
+    scenario: Scenario, digest: str, *, has_overrides: bool
+) -> RecordedDigest | None:
     """Compare a run's digest with `x-digest`; return None if the scenario has none.
 
     Args:
         scenario: The scenario of the run.
         digest: The digest that the run has reached.
-        is_changed: The run had another seed or end than the scenario.
+        has_overrides: True if the run overrode the scenario's seed or end time.
     """
     expected = scenario.x_digest
     if expected is None:
         return None
     if digest == expected:
-        return RecordedDigest(expected, "same", "the run has reached its x-digest")
-    if is_changed or scenario.origin.is_changed:
-        message = "x-digest wasn't compared: options have changed the run"
+        return RecordedDigest(expected, "same", "the run matches its x-digest")
+    if has_overrides or scenario.origin.is_changed:
+        message = "x-digest wasn't compared because options override the scenario"
         return RecordedDigest(expected, "not compared", message)
     hint = "if you have edited the file, remove x-digest"
-    if scenario.x_engine not in (None, ENGINE):
-        hint = f"it was recorded by engine {scenario.x_engine}, and this is engine {ENGINE}"
+    if scenario.x_model_version not in (None, MODEL_VERSION):
+        hint = (
+            f"x-digest was recorded by model version {scenario.x_model_version}, "
+            f"and this is model version {MODEL_VERSION}"
+        )
     message = f"not the recorded run: x-digest is {expected}, the run reached {digest} ({hint})"
     return RecordedDigest(expected, "different", message)
 
 
-def digest_lines(digest: str, engine: int | None = ENGINE) -> str:
-    """Return the lines of a scenario file that promise a digest."""
-    text = digest if re.fullmatch(r"sha256:[0-9a-f]+", digest) else scalar(digest)
-    return f"x-digest: {text}\n" + ("" if engine is None else f"x-engine: {engine}\n")
+def format_digest_lines(digest: str, model_version: int | None = MODEL_VERSION) -> str:
+    """Return the `x-digest` and `x-model-version` lines for a scenario file."""
+    text = digest if re.fullmatch(r"sha256:[0-9a-f]+", digest) else format_scalar(digest)
+    return f"x-digest: {text}\n" + (
+        "" if model_version is None else f"x-model-version: {model_version}\n"
+    )

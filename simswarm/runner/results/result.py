@@ -1,9 +1,10 @@
-"""The result of a run as other programs read it: one JSON object (`result.json`, `--format json`).
+"""Builds the machine-readable result of a run: one JSON object (`result.json`, `--format json`).
 
-A field may be added, never renamed or given another meaning. Times are seconds since the swarm
-was up, or since `begin: converged`; only `timing` and `bundle` depend on the machine.
+`docs/reference/results.md` documents every key. A key may be added, but never renamed or given
+another meaning. Times are seconds since the swarm was up, or since `begin: converged`. Only
+`timing` and `bundle` depend on the machine.
 
-Not here: how verdicts are reached (`runner/expectations/`), the file it is kept in (`bundle.py`).
+Verdicts are computed in `runner/expectations/`, and `bundle.py` stores the result.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.runner.state.variables import update_word
+from simswarm.runner.state.variables import format_update_state
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.guesses import Guess
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.edition import ENGINE as ENGINE
+from simswarm.swarm.base.model_version import MODEL_VERSION as MODEL_VERSION
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import STATE_NAMES
-from simswarm.swarm.model.specs import ServiceSpec, mode_word
+from simswarm.swarm.model.specs import ServiceSpec, format_mode
 from simswarm.swarm.model.versions import is_at_least
 
 if TYPE_CHECKING:
@@ -41,13 +42,16 @@ def seconds(instant: Instant | None) -> float | None:
     return None if instant is None else instant / 1e9
 
 
-def overall(
+def compute_overall_verdict(
     expectations: Sequence[ExpectationResult],
     invariants: Sequence[Invariant],
     unmet: Sequence[UnmetPremise],
 ) -> Verdict:
-    """Return the verdict of a run: one failure fails it, one undecided expectation or unmet
-    premise leaves it undecided."""
+    """Return the overall verdict of a run.
+
+    Any failure fails the run. Otherwise, an undecided expectation or an unmet premise leaves the
+    run undecided.
+    """
     verdicts = [outcome.verdict for outcome in expectations]
     if "fail" in verdicts or any(invariant.violations for invariant in invariants):
         return "fail"
@@ -56,23 +60,21 @@ def overall(
     return "pass"
 
 
-def expectation_json(outcome: ExpectationResult) -> Json:
-    """Return an expectation's result as JSON. `seen_by`: managers or engines, where the two may
-    differ; `waited`: the lower bound of an unfinished time; `partial`: only if true."""
-    found: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
+def serialize_expectation(outcome: ExpectationResult) -> Json:
+    """Return an expectation's result as JSON; omit `seen_by`, `waited` and `partial` if unset."""
+    entry: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
     if not outcome.seen_by:
-        del found["seen_by"]
+        del entry["seen_by"]
     if outcome.waited is None:
-        del found["waited"]
+        del entry["waited"]
     if not outcome.partial:
-        del found["partial"]
-    return found
+        del entry["partial"]
+    return entry
 
 
-def invariant_json(invariant: Invariant) -> Json:
-    """Return an invariant's result as JSON. `stopped`: the reason why its checker gave up, if it
-    did."""
-    found: Json = {
+def serialize_invariant(invariant: Invariant) -> Json:
+    """Return an invariant's result as JSON; omit `suppressed` and `stopped` if unset."""
+    entry: Json = {
         "name": invariant.name,
         "checked": invariant.checked,
         "violations": [
@@ -81,39 +83,38 @@ def invariant_json(invariant: Invariant) -> Json:
         ],
     }
     if invariant.suppressed:
-        found["suppressed"] = invariant.suppressed
+        entry["suppressed"] = invariant.suppressed
     if invariant.stopped:
-        found["stopped"] = invariant.stopped
-    return found
+        entry["stopped"] = invariant.stopped
+    return entry
 
 
-def outcome_json(outcome: OutcomeChecks | None) -> Json:
-    """Return the key `outcome`, if it was checked: the time at which the settling phase began, the
-    reason why the end wasn't judged or null, and the quirks of Docker that were allowed for."""
+def serialize_outcome(outcome: OutcomeChecks | None) -> Json:
+    """Return the result's `outcome` key, or an empty dictionary if there were no outcome checks."""
     if outcome is None:
         return {}
-    found = {
+    entry = {
         "settling_began": seconds(outcome.settling_began),
-        "not_judged": outcome.unsettled or None,
-        "quirks": outcome.excused,
+        "not_evaluated": outcome.unsettled or None,
+        "quirks": outcome.exemptions,
     }
-    return {"outcome": found}
+    return {"outcome": entry}
 
 
-def nodes_json(view: ClusterView) -> Json:
-    """Return all nodes by name."""
+def serialize_nodes(view: ClusterView) -> Json:
+    """Return the state of all nodes as a JSON object, keyed by node name."""
     leader = view.truth.leader
     members = view.members
-    found: Json = {}
+    nodes: Json = {}
     known = view.committed.nodes.values()
-    for facts in sorted(known, key=lambda facts: _natural_order(facts.node.name)):
+    for facts in sorted(known, key=lambda facts: _natural_sort_key(facts.node.name)):
         node, name = facts.node, facts.node.name
         reachability = None
         if name in members:
             is_cut_off = not leader or not view.truth.is_up(name)
-            is_reachable = not is_cut_off and (name == leader or view.can_talk(name, leader))
+            is_reachable = not is_cut_off and (name == leader or view.can_communicate(name, leader))
             reachability = "reachable" if is_reachable else "unreachable"
-        found[name] = {
+        nodes[name] = {
             "role": node.role.name.lower(),
             "status": node.status.state.name.lower(),
             "availability": node.spec.availability.name.lower(),
@@ -123,39 +124,44 @@ def nodes_json(view: ClusterView) -> Json:
             "up": view.truth.is_up(name),
             "labels": dict(node.spec.labels),
         }
-    return found
+    return nodes
 
 
-def _natural_order(name: str) -> tuple[str, int]:
+def _natural_sort_key(name: str) -> tuple[str, int]:
     """Return a sort key that puts w2 before w10."""
     head = name.rstrip("0123456789")
     return head, int(name[len(head) :] or 0)
 
 
-def services_json(view: ClusterView, *, with_tasks: bool = True) -> Json:
-    """Return all services by name, optionally with their tasks, ended ones included."""
+def serialize_services(view: ClusterView, *, with_tasks: bool = True) -> Json:
+    """Return the state of all services as a JSON object, keyed by service name.
+
+    If `with_tasks` is true, include their tasks, also terminated ones.
+    """
     services = sorted(view.committed.services_by_name.items())
-    return {name: _service(view, facts, with_tasks=with_tasks) for name, facts in services}
+    return {
+        name: _serialize_service(view, facts, with_tasks=with_tasks) for name, facts in services
+    }
 
 
-def _service(view: ClusterView, facts: ServiceFacts, *, with_tasks: bool) -> Json:
+def _serialize_service(view: ClusterView, facts: ServiceFacts, *, with_tasks: bool) -> Json:
     spec = facts.service.spec
-    found: Json = {
-        "mode": mode_word(spec.mode),
+    entry: Json = {
+        "mode": format_mode(spec.mode),
         "replicas": facts.desired,
         "running": facts.running,
-        "update_state": update_word(facts.update),
+        "update_state": format_update_state(facts.update),
         "image": spec.task.container.image,
     }
     if facts.is_job:
-        found["completed"] = facts.completed
+        entry["completed"] = facts.completed
     if with_tasks:
-        found["update_message"] = facts.update.message if facts.update else ""
-        found["tasks"] = _tasks(view, facts)
-    return found
+        entry["update_message"] = facts.update.message if facts.update else ""
+        entry["tasks"] = _serialize_tasks(view, facts)
+    return entry
 
 
-def _tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
+def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
     """Return the tasks of a service in order of slot and age."""
     times = view.committed.times
     tasks = sorted(
@@ -164,7 +170,7 @@ def _tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
     return [
         {
             "id": task.id,
-            "slot": None if facts.has_node_tasks else task.slot,
+            "slot": None if facts.is_per_node else task.slot,
             "node": view.committed.node_name(task.node_id) or None,
             "image": task.spec.container.image,
             "state": STATE_NAMES[task.status.state],
@@ -178,44 +184,44 @@ def _tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
     ]
 
 
-def view_json(view: ClusterView) -> Json:
+def serialize_view(view: ClusterView) -> Json:
     """Summarise the swarm's present state."""
     return {
         "t": seconds(view.now),
-        "nodes": nodes_json(view),
-        "services": services_json(view, with_tasks=False),
+        "nodes": serialize_nodes(view),
+        "services": serialize_services(view, with_tasks=False),
         "raft": {"leader": view.truth.leader or None, "term": view.truth.term},
     }
 
 
-def state_json(view: ClusterView) -> Json:
+def serialize_state(view: ClusterView) -> Json:
     """Return the final state of the swarm: nodes, services with their tasks, Raft."""
     return {
-        "nodes": nodes_json(view),
-        "services": services_json(view),
+        "nodes": serialize_nodes(view),
+        "services": serialize_services(view),
         "raft": {
             "leader": view.truth.leader or None,
             "term": view.truth.term,
             "members": list(view.members),
-            "leader_changes": leader_changes_json(view.truth),
+            "leader_changes": serialize_leader_changes(view.truth),
         },
     }
 
 
-def traffic_json(traffic: TrafficRunner) -> Json:
-    """Return how many requests failed, and why; nothing without `traffic`."""
+def serialize_traffic(traffic: TrafficRunner) -> Json:
+    """Return the result's `traffic` key, or an empty dictionary if there is no traffic."""
     return {"traffic": [flow.summary() for flow in traffic.flows]} if traffic.flows else {}
 
 
-def leader_changes_json(truth: GroundTruth) -> list[Json]:
-    """Return every election that a manager has won."""
+def serialize_leader_changes(truth: GroundTruth) -> list[Json]:
+    """Return the list of Raft leader changes as JSON."""
     return [
         {"at": seconds(change.at), "leader": change.leader, "term": change.term}
         for change in truth.leader_changes
     ]
 
 
-def nemesis_json(scenario: Scenario) -> Json:
+def serialize_nemesis(scenario: Scenario) -> Json:
     """Return the random faults (`nemesis`) as scenario events; empty if there is no nemesis."""
     nemesis = scenario.nemesis
     if nemesis is None:
@@ -231,43 +237,49 @@ def nemesis_json(scenario: Scenario) -> Json:
 
 
 CARD = "docs/model-card.md"
-NO_REQUESTS = "what travels on networks, unless there is `traffic`: requests, names, gossip"
+NO_REQUESTS = "data on overlay networks, unless there is `traffic`: requests, names, gossip"
 OTHER_CALLS = "calls between services that are neither declared nor inferred"
 NOT_MODELLED = (
     NO_REQUESTS,
     OTHER_CALLS,
-    "what volumes hold",
+    "the contents of volumes",
     "CPU and memory use of containers (only what they reserve)",
 )
-"""The model card repeats these and lists more."""
+"""The main limitations of the model. The model card repeats these and lists more."""
 
 
-GOSSIP_OF_28 = "gossip follows Engine 28: names and requests can be lost to bugs that 29 has mended"
+GOSSIP_OF_28 = (
+    "gossip is modelled on Docker Engine 28: DNS records and requests can be lost "
+    "because of bugs that are fixed in Engine 29"
+)
 
 
-def gossip_notes(scenario: Scenario) -> list[str]:
-    """Say that gossip follows Engine 28 if the scenario has gossip and a later engine."""
+def build_gossip_warnings(scenario: Scenario) -> list[str]:
+    """Return a warning that gossip models Engine 28, if it is used with a later Engine."""
     cluster = scenario.cluster
     return [GOSSIP_OF_28] if cluster.gossip and is_at_least(cluster.engine, (29,)) else []
 
 
-def volume_driver_notes(services: Iterable[ServiceSpec]) -> list[str]:
-    """Name the volume plugins that services use, since every simulated node has them."""
+def build_volume_driver_warnings(services: Iterable[ServiceSpec]) -> list[str]:
+    """Return a warning for each volume plugin in use, since it is assumed to be on every node."""
     mounts = (mount for spec in services for mount in spec.task.container.mounts)
     drivers = (label(mount.options, "driver") for mount in mounts if mount.kind == "volume")
     return [
-        f"the volume driver {driver} is taken to be on every node; without it, tasks stay pending"
+        f"the volume driver {driver} is assumed to be on every node; without it, tasks stay pending"
         for driver in dict.fromkeys(drivers)
         if driver not in (None, "", "local")
     ]
 
 
-def model_json(scenario: Scenario, guesses: Sequence[Guess]) -> Json:
-    """Return what the model leaves out, and the guesses of a run as `KEY=VALUE (REASON)`."""
+def serialize_model_notes(scenario: Scenario, assumptions: Sequence[Assumption]) -> Json:
+    """Return the `model` section of a result: the simulator's limitations and assumptions.
+
+    Each assumption has the form `KEY=VALUE (REASON)`.
+    """
     applies = {NO_REQUESTS: not scenario.cluster.gossip, OTHER_CALLS: bool(scenario.traffic)}
     return {
         "card": CARD,
         "engine": scenario.cluster.engine,
-        "not_modelled": [one for one in NOT_MODELLED if applies.get(one, True)],
-        "guessed_inputs": [str(guess) for guess in guesses],
+        "not_modelled": [aspect for aspect in NOT_MODELLED if applies.get(aspect, True)],
+        "assumptions": [str(assumption) for assumption in assumptions],
     }

@@ -1,9 +1,9 @@
 """A finished run, its locked scenario, and its bundle.
 
 Invariants:
-    I1. A bundle's locked scenario gives the run's digest again, on the same engine number.
+    I1. A bundle's locked scenario gives the run's digest again, on the same model version.
 
-Not here: running it (`runner/runner.py`), the contents of its result (`result.py`).
+Runs are executed in `runner/runner.py`. The contents of the result are built in `result.py`.
 """
 
 from __future__ import annotations
@@ -19,18 +19,22 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
-from simswarm.files.userfiles import refuse_inputs
+from simswarm.files.userfiles import refuse_overwriting_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.premises import UnmetPremise
-from simswarm.runner.results.bundle import bundle_name, write_bundle
-from simswarm.runner.results.recorded_digest import RecordedDigest, compare_digest, digest_lines
-from simswarm.runner.results.result import ENGINE, Json
+from simswarm.runner.results.bundle import format_bundle_name, write_bundle
+from simswarm.runner.results.recorded_digest import (
+    RecordedDigest,
+    compare_digest,
+    format_digest_lines,
+)
+from simswarm.runner.results.result import MODEL_VERSION, Json
+from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.grammar.targets import Named
-from simswarm.scenario.guesses import Guess, guess_lines
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
-from simswarm.swarm.base.time import Duration, Span, duration_argument
+from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.trace_schema import match_kinds
 from simswarm.swarm.base.words import plural
@@ -46,25 +50,29 @@ Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
 
 
 class Trace(tuple[TraceRecord, ...]):
-    """The records of a run."""
+    """The trace of a run: a tuple of `TraceRecord` objects in chronological order.
+
+    Each record has a time (`seconds`, or `t` in nanoseconds), a `node`, a `kind`, and fields that
+    `get(name)` returns. `docs/trace-format.md` lists the kinds and their fields.
+    """
 
     __slots__ = ()
 
     def records(self, kind: str | None = None, node: str | None = None) -> list[TraceRecord]:
-        """Return the records of a kind and node, in order of time.
+        """Return the records that match a kind and a node, in chronological order.
 
         Args:
-            kind: a kind, or a pattern such as `task.*`; None for all kinds.
-            node: the name of a node; None for all nodes.
+            kind: A kind such as `task.state`, a pattern such as `task.*`, or None for all kinds.
+            node: The name of a node, or None for all nodes.
 
         Raises:
-            InvalidSpec: `kind` matches no kind of `docs/trace-format.md`.
-            NotFound: the trace has no record of `node`, of any kind.
+            InvalidSpec: `kind` matches none of the kinds in `docs/trace-format.md`.
+            NotFound: The trace has no record of `node`, of any kind.
         """
         kinds = match_kinds("*" if kind is None else kind)
         if node is not None and not any(record.node == node for record in self):
             nodes = ", ".join(sorted({record.node for record in self if record.node}))
-            raise NotFound(f"the trace has no node '{node}'; its nodes: {nodes}")
+            raise NotFound(f"the trace has no node '{node}'; available nodes: {nodes}")
         return [
             record
             for record in self
@@ -72,96 +80,122 @@ class Trace(tuple[TraceRecord, ...]):
         ]
 
     def plot(self, kind: str, end: float, cluster: Cluster) -> Drawing:
-        """Return a figure of the records up to `end`, in seconds, or of the cluster's topology.
+        """Return a figure of the trace. `Run.plot` and `Cluster.plot` fill in these arguments.
+
+        Args:
+            kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+            end: The end of the time axis, in seconds.
+            cluster: The scenario's `cluster` section, from which `topology` is drawn.
 
         Raises:
-            InvalidSpec: there is no such kind of figure.
+            InvalidSpec: The kind is unknown.
         """
         from simswarm.report.plots import PLOTS
 
         if kind == "topology":
-            from simswarm.report.topology import topology
+            from simswarm.report.topology import plot_topology
 
-            return topology(cluster)
+            return plot_topology(cluster)
         if kind not in PLOTS:
-            raise InvalidSpec(f"there is no plot '{kind}'; there are {', '.join(PLOTS)}, topology")
+            raise InvalidSpec(
+                f"unknown plot '{kind}'; available plots: {', '.join(PLOTS)}, topology"
+            )
         return PLOTS[kind]([json.loads(record.line()) for record in self], end)
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class Run:
-    """A finished run."""
+    """A finished run, with its verdict, result and trace. `simswarm.run` returns it."""
 
     scenario: Scenario
+    """The scenario that was run, including the faults that its nemesis generated."""
     seed: int
+    """The seed of all random choices."""
     until: Duration | None
+    """The fixed end time in nanoseconds, or None if the run determined its own end."""
     result: Json
+    """The result as a dictionary, as `simswarm run --format json` prints it. All keys, types and
+    units are listed in `docs/reference/results.md`.
+    """
     records: Sequence[TraceRecord]
+    """The trace records in chronological order. Use `trace` to filter them."""
     invariants: Sequence[Invariant] = ()
+    """The invariants that were checked, each with its `name` and `violations`."""
     expectations: Sequence[ExpectationResult] = ()
+    """The results of the expectations. Their `at` is in nanoseconds, unlike in `result`."""
     checkpoints: Sequence[Checkpoint] = ()
+    """Intermediate digests, which locate the point at which two runs diverge."""
     views: Sequence[Json] = ()
+    """Periodic summaries of the swarm's state, for the bundle; empty unless requested."""
     resolved: Resolved = field(default_factory=dict)
+    """The nodes that random targets resolved to, by event index and field."""
     command: str = ""
     """The command line that repeats the run, if it is known."""
     recorded_digest: RecordedDigest | None = None
     """The comparison with the scenario's `x-digest`, if it has one."""
-    guesses: Sequence[Guess] = ()
-    """The guesses that can bear on the verdict. The result lists all that the run has used."""
+    assumptions: Sequence[Assumption] = ()
+    """The assumptions that can affect the verdict. `result` lists all that the run used."""
     failed_events: frozenset[int] = frozenset()
     """The indexes of the events that didn't take effect, whether or not that was intended."""
 
     def __repr__(self) -> str:
-        held = sum(outcome.verdict == "pass" for outcome in self.expectations)
+        passed = sum(outcome.verdict == "pass" for outcome in self.expectations)
         parts = [f"{self.verdict} after {self.result.get('simulated_seconds', 0):g} s"]
         if self.expectations:
-            parts.append(f"{held} of {plural(len(self.expectations), 'expectation')} held")
+            parts.append(f"{passed} of {plural(len(self.expectations), 'expectation')} passed")
         parts += [
             f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
         ]
         parts += map(str, self.unmet_premises)
         if self.misses_recorded_digest:
-            parts.append("x-digest missed")
+            parts.append("x-digest mismatch")
         return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
 
     def _repr_html_(self) -> str:
-        from simswarm.report.viewer.tables import swarm_table, verdict_table
+        from simswarm.report.viewer.tables import render_swarm_table, render_verdict_table
 
-        return verdict_table(self.recording().heading()) + swarm_table("At the end", self.result)
+        return render_verdict_table(self.recording().heading()) + render_swarm_table(
+            "At the end", self.result
+        )
 
     @property
     def verdict(self) -> Verdict:
-        """`pass`, `fail` or `undecided`."""
+        """The overall verdict: `pass`, `fail` or `undecided`."""
         verdict: Verdict = self.result["verdict"]
         return verdict
 
     @property
     def digest(self) -> str:
-        """The digest over the execution."""
+        """A hash of the execution (`sha256:…`). Identical runs have equal digests."""
         return str(self.result["digest"])
 
     @property
     def trace(self) -> Trace:
-        """The records, with methods to filter and plot them."""
+        """The trace records, with methods to filter and plot them."""
         return Trace(self.records)
 
     @property
     def unmet_premises(self) -> list[UnmetPremise]:
         """The parts of the scenario that didn't happen, such as an event whose command failed.
-        A run with an unmet premise doesn't pass."""
+
+        A run with an unmet premise doesn't pass.
+        """
         return [UnmetPremise(**premise) for premise in self.result.get("unmet_premises", ())]
 
     @property
     def why_undecided(self) -> str:
-        """The reason why there is no verdict, if no expectation, invariant or premise gives it."""
+        """The reason why a live run is undecided, or an empty string.
+
+        Reasons that stem from an expectation, an invariant or a premise are not reported here.
+        """
         return str(self.result.get("live", {}).get("undecided") or "")
 
-    def guess_lines(self) -> list[str]:
-        """Return the guesses that can bear on the verdict as a few lines, with their keys."""
-        return guess_lines(map(str, self.guesses))
+    def assumption_lines(self) -> list[str]:
+        """Return a short summary of the assumptions that can affect the verdict, as lines."""
+        return merge_assumption_lines(map(str, self.assumptions))
 
     def story_lines(self) -> list[Line]:
-        """Return the sentences of the story, with their times and causes."""
+        """Return the lines of the run's narrative summary, each with its time and cause."""
         from simswarm.report.story import Story
 
         return Story(raft_alone=self.scenario.hunt is not None).tell(self.records)
@@ -178,57 +212,71 @@ class Run:
         predict: bool = False,
         raft: bool = False,
     ) -> Page:
-        """Return the run as a page, which a notebook shows in the cell and `save(path)` writes.
+        """Return an interactive HTML view of the run.
 
         Args:
-            other: A second run, to show beside this one.
-            at: The moment at which the page opens, such as `"25s"`.
-            predict: Hide the verdict and everything after the selected moment.
-            raft: Show the steps of Raft, as for every hunt of Raft alone. Other runs need
-                `set={"x-trace": "full"}` for it.
+            other: A second run, to show side by side with this one.
+            at: The time at which the page opens, in seconds or as a string such as `"25s"`.
+            predict: Hide the verdict and everything after the selected time, for exercises.
+            raft: Show the individual Raft steps, which is the default for Raft-only hunts. Other
+                runs must have been made with `set={"x-trace": "full"}`.
+
+        Returns:
+            A page that notebooks display inline. Its `save(path)` writes an HTML file.
 
         Raises:
-            InvalidSpec: the run has no such moment, or no steps of Raft.
+            InvalidSpec: `at` is outside the run, the trace has no Raft steps, or the Raft view is
+                combined with `other` or `predict`.
         """
-        from simswarm.report.viewer import raft_page, swarm_page
+        from simswarm.report.viewer import build_raft_page, build_swarm_page
 
         for run in (self, *([] if other is None else [other])):
             warn_of_private_files(run.scenario.origin.file_warnings)
-        moment = None if at is None else duration_argument(at)
+        moment = None if at is None else parse_duration_argument(at)
         if not raft and self.scenario.hunt is None:
             second = None if other is None else other.recording()
-            return swarm_page(self.recording(), second, at=moment, predict=predict)
+            return build_swarm_page(self.recording(), second, at=moment, predict=predict)
         if other is not None or predict:
-            raise InvalidSpec("the steps of Raft are shown for one run, and without predict")
-        return raft_page(self.recording(), at=moment)
+            raise InvalidSpec("the Raft view can't be combined with a second run or with predict")
+        return build_raft_page(self.recording(), at=moment)
 
     def plot(self, kind: str = "tasks") -> Drawing:
-        """Return a figure as `simswarm plot` draws it: `tasks`, `roles`, `requests`, …"""
+        """Return a figure of the run, as `simswarm plot` draws it.
+
+        Args:
+            kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+
+        Raises:
+            InvalidSpec: The kind is unknown. The message lists the valid kinds.
+        """
         drawing = self.trace.plot(kind, self.result["simulated_seconds"], self.scenario.cluster)
         return replace(drawing, input_files=self.scenario.origin.input_files)
 
     def recording(self) -> Recording:
-        """Return the data that pages are made from."""
+        """Return the scenario, result and trace in the form that the HTML viewer reads."""
         from simswarm.report.viewer import Recording
 
         bundle = self.result.get("bundle")
-        name = Path(bundle or bundle_name(self.scenario.name, self.seed, self.digest)).name
+        name = Path(bundle or format_bundle_name(self.scenario.name, self.seed, self.digest)).name
         replay = f"simswarm replay {shlex.quote(name)}{'' if bundle else '  # after run.save()'}"
         return Recording(self.scenario, self.result, self.records, self.command or replay)
 
     def lock(self) -> str:
-        """Return the scenario file that repeats the run."""
-        text = locked(self.scenario, self.seed, self.until, self.resolved)
+        """Return the locked scenario: YAML that reproduces the run, with all defaults filled in."""
+        text = lock_scenario(self.scenario, self.seed, self.until, self.resolved)
         recorded = self.recorded_digest
         if recorded is None or recorded.outcome == "not compared":
             return text
-        return text + digest_lines(recorded.expected, self.scenario.x_engine)
+        return text + format_digest_lines(recorded.expected, self.scenario.x_model_version)
 
     def check_recorded_digest(self) -> None:
-        """Compare the digest with the scenario's `x-digest`. A run that misses it doesn't pass."""
+        """Compare the run's digest with the expected digest in the scenario (`x-digest`).
+
+        A mismatch changes a `pass` verdict to `undecided`.
+        """
         scenario = self.scenario
-        is_changed = (self.seed, self.until) != (scenario.seed, scenario.until)
-        self.recorded_digest = compare_digest(scenario, self.digest, is_changed=is_changed)
+        has_overrides = (self.seed, self.until) != (scenario.seed, scenario.until)
+        self.recorded_digest = compare_digest(scenario, self.digest, has_overrides=has_overrides)
         if self.recorded_digest is not None:
             self.result["recorded_digest"] = self.recorded_digest._asdict()
         if self.misses_recorded_digest and self.verdict == "pass":
@@ -236,63 +284,70 @@ class Run:
 
     @property
     def misses_recorded_digest(self) -> bool:
-        """True if the run should have reached the scenario's `x-digest`, and hasn't."""
+        """True if the digest was expected to match the scenario's `x-digest`, but differs."""
         return self.recorded_digest is not None and self.recorded_digest.outcome == "different"
 
     def save(
         self, path: str | Path | None = None, *, folder: Path | None = None, **meta: Any
     ) -> Path:
-        """Save the run as a bundle, and note its path in the result.
+        """Save the run as a bundle, and store the bundle's path in `result["bundle"]`.
 
         Args:
-            path: The bundle's file; else its name is made of scenario, seed and digest.
-            folder: The folder of the file, if `path` is not given.
-            meta: Further options of the run, for `meta.json`.
+            path: The file to write. The default name is `SCENARIO-SEED-DIGEST.swrun`.
+            folder: The directory for the default name; by default the current directory.
+            **meta: Additional entries for the bundle's `meta.json`.
+
+        Returns:
+            The path of the bundle.
 
         Raises:
-            OSError: the file can't be written, or is one of the scenario's input files.
+            OSError: The file can't be written, or is one of the scenario's input files.
         """
         warn_of_private_files(self.scenario.origin.file_warnings)
-        name = bundle_name(self.scenario.name, self.seed, self.digest)
+        name = format_bundle_name(self.scenario.name, self.seed, self.digest)
         path = (folder or Path()) / name if path is None else Path(path)
-        refuse_inputs(path, inputs=self.scenario.origin.input_files)
+        refuse_overwriting_inputs(path, inputs=self.scenario.origin.input_files)
         if self.scenario.hunt is not None:
             meta["hunt"] = True
         if self.command:
             meta["command"] = self.command
         python = ".".join(str(part) for part in sys.version_info[:3])
-        known = {"simswarm": __version__, "engine": ENGINE, "python": python}
-        known |= {"file": self.scenario.file, "seed": self.seed, "digest": self.digest}
+        provenance = {"simswarm": __version__, "model_version": MODEL_VERSION, "python": python}
+        provenance |= {"file": self.scenario.file, "seed": self.seed, "digest": self.digest}
         write_bundle(
             path,
             lock=self.lock(),
             records=self.records,
             views=self.views,
             result=self.result | {"bundle": str(path)},
-            meta={**known, **meta},
+            meta={**provenance, **meta},
         )
         self.result["bundle"] = str(path)
         return path
 
 
 def warn_of_private_files(messages: Iterable[str]) -> None:
-    """Issue a `PrivateFileWarning` for each message, at the caller of the calling method."""
+    """Issue a `PrivateFileWarning` for each message, attributed to the user's calling code."""
     for message in messages:
         warnings.warn(message, PrivateFileWarning, stacklevel=3)
 
 
-def locked(scenario: Scenario, seed: int, until: int | None, resolved: Resolved) -> str:
-    """Return the scenario with seed, end and random targets filled in."""
+def lock_scenario(scenario: Scenario, seed: int, until: int | None, resolved: Resolved) -> str:
+    """Return a reproducible scenario, with its seed, end time and random targets pinned."""
     events = tuple(
         _with_resolved_targets(event, resolved.get(number, {}))
         for number, event in enumerate(scenario.events)
     )
-    return lock(scenario.model_copy(update={"seed": seed, "until": until, "events": events}))
+    return format_locked_scenario(
+        scenario.model_copy(update={"seed": seed, "until": until, "events": events})
+    )
 
 
 def _with_resolved_targets(event: Event, resolved: Mapping[str, tuple[str, ...]]) -> Event:
-    """Replace the random targets of an event by the nodes that were drawn. A repeated event stays
-    random."""
+    """Replace the random targets of an event with the nodes that were drawn.
+
+    A repeated event keeps its random targets.
+    """
     if not resolved or event.every is not None:
         return event
     action = event.action

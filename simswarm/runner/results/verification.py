@@ -1,6 +1,7 @@
-"""Compare everything that a bundle claims with a replay of its scenario.
+"""Verifies the contents of a bundle against a replay of its scenario.
 
-Equal digests aren't enough: the digest in a bundle is only one more of its claims.
+Comparing digests isn't enough, because the trace or result may have been edited without changing
+the stored digest.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from simswarm.runner.results.bundle import META, RESULT, TRACE, VIEWS, Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
 from simswarm.runner.results.run import Run
 
-_NOT_REPEATABLE = ("bundle", "engine", "recorded_digest", "simswarm", "timing", "warnings")
+_NOT_REPEATABLE = ("bundle", "model_version", "recorded_digest", "simswarm", "timing", "warnings")
 """Keys of a result that depend on the installation, or on files that the bundle doesn't contain."""
 _LINE_NUMBER = re.compile(r"\bline \d+")
 
@@ -27,12 +28,14 @@ def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
     """
     differences = list(_compare_traces(bundle, replay))
     changes = {
-        RESULT: filter(_matters, find_changes(bundle.result, _as_stored(replay.result))),
+        RESULT: filter(
+            _is_significant_change, find_changes(bundle.result, _round_trip_json(replay.result))
+        ),
         META: find_changes(
             bundle.meta, bundle.meta | {"seed": replay.seed, "digest": replay.digest}
         ),
         # A run may be saved without views.
-        VIEWS: find_changes(bundle.views, _as_stored(replay.views) if bundle.views else []),
+        VIEWS: find_changes(bundle.views, _round_trip_json(replay.views) if bundle.views else []),
     }
     for part, found in changes.items():
         differences += [
@@ -54,11 +57,11 @@ def _compare_traces(bundle: Bundle, replay: Run) -> Iterator[str]:
             return
 
 
-def _as_stored(value: object) -> object:
+def _round_trip_json(value: object) -> object:
     return json.loads(json.dumps(value))
 
 
-def _matters(change: ChangedValue) -> bool:
+def _is_significant_change(change: ChangedValue) -> bool:
     # Line numbers refer to the original file in the bundle, and to the locked one in the replay.
     match change:
         case ((key, *_), _, _) if key in _NOT_REPEATABLE:

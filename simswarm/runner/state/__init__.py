@@ -1,1 +1,1 @@
-"""The state of the cluster during a run: committed, real, and as variables of conditions."""
+"""Tracks a cluster's committed and actual state during a run, for conditions and expectations."""

@@ -1,18 +1,20 @@
-"""The newest committed state of a run's swarm, in counters.
+"""Maintains the swarm's latest committed state, with task counters per service and per node.
 
-    committed changes ──> CommittedState ──> services by name: how many run, on what, is it settled
-                                    nodes by name: role, status, tasks
+    committed changes ──> CommittedState ──> services by name: running tasks, images, convergence
+                                             nodes by name: role, status, tasks
 
 Counters are updated incrementally: when a task changes, its old contribution is subtracted and the
 new one added. So the cost of a change doesn't depend on the number of tasks.
 
+The actual state of containers and processes is in `ground_truth.py`, and the variables of
+conditions are in `variables.py`.
+
 Invariants:
     I1. Equal committed state gives equal counters, whatever the order of changes.
 
-Source: what counts as running follows `docker service ls` (swarmkit
-manager/controlapi/service.go:ListServiceStatuses): observed state running, node not down.
-Not here: the real state of containers and processes (`ground_truth.py`), names of
-conditions (`variables.py`).
+Source: a task counts as running as in `docker service ls` (swarmkit
+manager/controlapi/service.go:ListServiceStatuses): its observed state is running and its node is
+not down.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from dataclasses import dataclass, field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
-from simswarm.swarm.model.networks import plain_name
+from simswarm.swarm.model.networks import extract_service_name
 from simswarm.swarm.model.objects import (
     Cluster,
     Network,
@@ -35,19 +37,25 @@ from simswarm.swarm.model.objects import (
     UpdateState,
     UpdateStatus,
 )
-from simswarm.swarm.model.specs import Availability, Global, GlobalJob, RestartCondition, task_count
+from simswarm.swarm.model.specs import (
+    Availability,
+    Global,
+    GlobalJob,
+    RestartCondition,
+    get_desired_task_count,
+)
 from simswarm.swarm.store import Change, Deleted, Updated
 
 ZONE = "zone"
 """The node label that a scenario's `zones` sets."""
 
 
-_UNDER_WAY = UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED
+_IN_PROGRESS = UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED
 
 
 @dataclass(slots=True, eq=False)
 class ServiceFacts:
-    """One service and its tasks."""
+    """A committed service with its tasks, and counters derived from them."""
 
     service: Service
     tasks: dict[str, Task] = field(default_factory=dict)
@@ -58,15 +66,19 @@ class ServiceFacts:
     per_node: dict[str, int] = field(default_factory=dict)
     """Running tasks by node id."""
     wanted: int = 0
-    """Tasks whose desired state is at most RUNNING."""
+    """The number of tasks whose desired state is RUNNING or an earlier state."""
     pending: int = 0
-    """Wanted tasks without a node."""
+    """The number of tasks that are desired to run and have no node yet."""
     completed: int = 0
-    """Of a job: tasks of this iteration that are complete."""
-    good: int = 0
-    """Wanted tasks that run and have the current spec."""
-    bad: int = 0
-    """All other wanted tasks, and unwanted ones that haven't ended on a node that is up."""
+    """For a job, the number of completed tasks in the current iteration."""
+    up_to_date: int = 0
+    """The number of tasks that are desired to run, are running and have the current spec."""
+    unsettled: int = 0
+    """The number of tasks that prevent convergence.
+
+    These are tasks that should run but aren't running with the current spec, and tasks that should
+    stop but are still active on a node that is up.
+    """
 
     @property
     def name(self) -> str:
@@ -75,43 +87,46 @@ class ServiceFacts:
 
     @property
     def desired(self) -> int:
-        """The desired number of tasks; of a job: of those that should complete."""
-        count = task_count(self.service.spec.mode)
+        """The desired number of tasks; for a job, the desired number of completions."""
+        count = get_desired_task_count(self.service.spec.mode)
         return self.wanted + self.completed if count is None else count
 
     @property
-    def has_node_tasks(self) -> bool:
-        """True if it has one task a node, instead of numbered slots."""
+    def is_per_node(self) -> bool:
+        """True for a global service or global job, which has one task per node instead of slots."""
         return isinstance(self.service.spec.mode, Global | GlobalJob)
 
     @property
     def is_job(self) -> bool:
-        """True if its tasks run to completion."""
+        """True if the service is a job, whose tasks run to completion."""
         return self.service.job is not None
 
     @property
     def update(self) -> UpdateStatus | None:
-        """Its update, if there was one."""
+        """The status of the service's latest update, or None if it was never updated."""
         return self.service.update_status
 
     @property
     def updating(self) -> bool:
-        """True if an update or a rollback is under way."""
+        """True if an update or a rollback is in progress."""
         update = self.service.update_status
-        return update is not None and update.state in _UNDER_WAY
+        return update is not None and update.state in _IN_PROGRESS
 
     @property
     def settled(self) -> bool:
-        """All desired tasks of the current spec run, none in excess, no update under way. Of a
-        job: all are complete, and none of the others is left."""
-        if self.bad:
+        """True if the service has converged according to the committed state.
+
+        Exactly the desired tasks are running with the current spec, and no update is in progress.
+        For a job, all completions are reached and no other task is active.
+        """
+        if self.unsettled:
             return False
         if self.is_job:
             return self.wanted == 0 and self.completed >= self.desired
-        return self.good == self.desired and not self.updating
+        return self.up_to_date == self.desired and not self.updating
 
     def is_current(self, task: Task) -> bool:
-        """True if a task is what the current spec asks for."""
+        """Return True if a task matches the service's current spec."""
         service = self.service
         if task.spec_version is not None and task.spec_version == service.spec_version:
             return True
@@ -122,7 +137,7 @@ class ServiceFacts:
 
 @dataclass(slots=True)
 class TaskTimes:
-    """The times of the commits by which a task was created, first ran, and ended."""
+    """The commit times at which a task was created, started running and terminated."""
 
     created: Instant
     started: Instant | None = None
@@ -131,26 +146,26 @@ class TaskTimes:
 
 @dataclass(slots=True, eq=False)
 class NodeFacts:
-    """One node."""
+    """A committed node object, with the tasks that are assigned to it."""
 
     node: Node
     tasks: dict[str, None] = field(default_factory=dict)
-    """Ids of all its tasks, ended ones included."""
+    """The ids of all the node's tasks, including terminated ones."""
     occupied: int = 0
-    """Tasks that have not ended."""
+    """The number of the node's tasks that have not terminated."""
 
     @property
     def is_down(self) -> bool:
-        """True if the swarm thinks it is down."""
+        """True if the managers have marked the node as down."""
         return self.node.status.state == NodeState.DOWN
 
     @property
     def zone(self) -> str | None:
-        """The value of its label `zone`."""
+        """The value of the node's `zone` label, or None if it has no such label."""
         return label(self.node.spec.labels, ZONE)
 
     def is_eligible(self, service: ServiceFacts) -> bool:
-        """True if the node is ready and active, and satisfies a service's constraints."""
+        """Return True if the node is ready and active, and satisfies a service's constraints."""
         return (
             self.node.status.state == NodeState.READY
             and self.node.spec.availability == Availability.ACTIVE
@@ -163,29 +178,29 @@ class CommittedState:
     """The committed state of the swarm."""
 
     times: dict[str, TaskTimes] = field(default_factory=dict)
-    """By task id."""
+    """Task id → the task's timestamps."""
     cluster: Cluster | None = None
     """The cluster object."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     images: dict[str, None] = field(default_factory=dict)
-    """The images that services have or once had."""
+    """The images that any service uses or has used."""
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
     networks: dict[str, Network] = field(default_factory=dict)
     removed_networks: dict[str, Network] = field(default_factory=dict)
-    """By id. Nodes may still have copies of them."""
+    """Removed networks, by id. Nodes may still have local copies of them."""
     not_ready: dict[str, NodeFacts] = field(default_factory=dict)
     """Nodes that aren't ready, by id; usually few."""
     removed: dict[str, None] = field(default_factory=dict)
     """Names of nodes that were removed from the swarm and have not joined again."""
     nodes_by_name: dict[str, list[NodeFacts]] = field(default_factory=dict)
 
-    def services_named(self, name: str, networks: Sequence[str] | None) -> list[str]:
-        """Return the services that a name, an alias or `tasks.NAME` means on some networks.
+    def resolve_dns_name(self, name: str, networks: Sequence[str] | None) -> list[str]:
+        """Return the services that a name, an alias or `tasks.NAME` resolves to.
 
-        `networks` holds their ids; None stands for all networks.
+        `networks` contains the ids of the networks to search; None means all networks.
         """
-        plain = plain_name(name)
+        plain = extract_service_name(name)
         return [
             facts.name
             for facts in self.services_by_name.values()
@@ -196,9 +211,11 @@ class CommittedState:
             )
         ]
 
-    def node_named(self, name: str) -> NodeFacts | None:
-        """Return the newest node with this name: a node that left and joined again has two
-        objects."""
+    def find_node(self, name: str) -> NodeFacts | None:
+        """Return the current node with this name, or None if there is none.
+
+        A node that left and rejoined has two objects; an object that is not down is preferred.
+        """
         found: NodeFacts | None = None
         for facts in self.nodes_by_name.get(name, ()):
             if found is None or not facts.is_down:
@@ -206,17 +223,17 @@ class CommittedState:
         return found
 
     def node_name(self, id: str) -> str:
-        """Return the name of the node with this id; empty if there is none."""
+        """Return the name of the node with this id, or "" if there is no such node."""
         facts = self.nodes.get(id)
         return facts.node.name if facts is not None else ""
 
     def slot_name(self, task: Task) -> str:
-        """Return `web.2` for a task in a slot, and `agent.w1` for one of a global service."""
+        """Return a task's display name: `web.2` if replicated, or `agent.w1` if global."""
         service = self.services.get(task.service_id)
-        is_global = service is not None and service.has_node_tasks
+        is_global = service is not None and service.is_per_node
         return f"{task.service_name}.{self.node_name(task.node_id) if is_global else task.slot}"
 
-    def nodes_missing_task(self, service: ServiceFacts) -> list[str]:
+    def find_nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
         if type(service.service.spec.mode) is not Global:
             return []
@@ -232,8 +249,8 @@ class CommittedState:
             if id not in service.per_node and facts.is_eligible(service)
         ]
 
-    def running_by_zone(self, service: ServiceFacts) -> dict[str, int]:
-        """Running tasks in every zone, empty ones included."""
+    def count_running_by_zone(self, service: ServiceFacts) -> dict[str, int]:
+        """Return the number of a service's running tasks in each zone, including empty zones."""
         counts = {zone: 0 for facts in self.nodes.values() if (zone := facts.zone) is not None}
         for node_id, running in service.per_node.items():
             zone = self.nodes[node_id].zone if node_id in self.nodes else None
@@ -242,7 +259,7 @@ class CommittedState:
         return counts
 
     def commit(self, changes: Sequence[Change], now: Instant) -> None:
-        """Apply one committed entry."""
+        """Apply the changes of one committed log entry."""
         for change in changes:
             item = change.object
             deleted = type(change) is Deleted
@@ -250,7 +267,7 @@ class CommittedState:
                 old = change.old if type(change) is Updated else None
                 assert old is None or isinstance(old, Task)
                 self._on_task(item, old, deleted=deleted)
-                self._record_times(item, now, deleted=deleted)
+                self._record_task_timestamps(item, now, deleted=deleted)
             elif type(item) is Service:
                 self._on_service(item, deleted=deleted)
             elif type(item) is Node:
@@ -263,7 +280,7 @@ class CommittedState:
                 self.cluster = item
 
     def move_origin(self, delay: Duration) -> None:
-        """Count the times of tasks from a later t = 0."""
+        """Shift all task timestamps so that t = 0 is `delay` later."""
         for times in self.times.values():
             times.created -= delay
             times.started = None if times.started is None else times.started - delay
@@ -283,10 +300,10 @@ class CommittedState:
             self.services_by_name.pop(facts.name, None)
             tasks = list(facts.tasks.values())
             for task in tasks:
-                self._count(facts, task, -1)
+                self._update_service_counters(facts, task, -1)
             facts.service = service
             for task in tasks:
-                self._count(facts, task, 1)
+                self._update_service_counters(facts, task, 1)
         self.services_by_name[service.spec.name] = facts
         self.images[service.spec.task.container.image] = None
 
@@ -299,7 +316,7 @@ class CommittedState:
             if not same_name:
                 del self.nodes_by_name[known.node.name]
             if deleted or (node.status.state == NodeState.DOWN) != known.is_down:
-                self._recount(known, node, deleted=deleted)
+                self._recount_node_tasks(known, node, deleted=deleted)
             known.node = node
         if not deleted:
             self.nodes[node.id] = facts
@@ -313,7 +330,7 @@ class CommittedState:
         else:
             self.not_ready[node.id] = facts
 
-    def _recount(self, facts: NodeFacts, node: Node, *, deleted: bool) -> None:
+    def _recount_node_tasks(self, facts: NodeFacts, node: Node, *, deleted: bool) -> None:
         """Count a node's tasks again after the node came up, went down or was removed."""
         affected = [
             (service, service.tasks[id])
@@ -322,28 +339,28 @@ class CommittedState:
             if id in service.tasks
         ]
         for service, task in affected:
-            self._count(service, task, -1)
+            self._update_service_counters(service, task, -1)
         facts.node = node
         if deleted:
             del self.nodes[node.id]
         for service, task in affected:
-            self._count(service, task, 1)
+            self._update_service_counters(service, task, 1)
 
     def _on_task(self, task: Task, old: Task | None, *, deleted: bool) -> None:
         service = self.services.get(task.service_id)
         if service is not None:
             known = service.tasks.pop(task.id, None)
             if known is not None:
-                self._count(service, known, -1)
+                self._update_service_counters(service, known, -1)
             if not deleted:
                 service.tasks[task.id] = task
-                self._count(service, task, 1)
+                self._update_service_counters(service, task, 1)
         if old is not None or deleted:
-            self._count_on_node(old if old is not None else task, -1)
+            self._update_node_counters(old if old is not None else task, -1)
         if not deleted:
-            self._count_on_node(task, 1)
+            self._update_node_counters(task, 1)
 
-    def _record_times(self, task: Task, now: Instant, *, deleted: bool) -> None:
+    def _record_task_timestamps(self, task: Task, now: Instant, *, deleted: bool) -> None:
         if deleted:
             self.times.pop(task.id, None)
             return
@@ -356,7 +373,7 @@ class CommittedState:
         elif state > TaskState.RUNNING and times.ended is None:
             times.ended = now
 
-    def _count_on_node(self, task: Task, sign: int) -> None:
+    def _update_node_counters(self, task: Task, sign: int) -> None:
         node = self.nodes.get(task.node_id)
         if node is None:
             return
@@ -367,7 +384,7 @@ class CommittedState:
         if task.status.state <= TaskState.RUNNING:
             node.occupied += sign
 
-    def _count(self, facts: ServiceFacts, task: Task, sign: int) -> None:
+    def _update_service_counters(self, facts: ServiceFacts, task: Task, sign: int) -> None:
         """Add a task to its service's counters (`sign` 1), or subtract it (`sign` -1)."""
         node = self.nodes.get(task.node_id)
         state = task.status.state
@@ -387,21 +404,23 @@ class CommittedState:
             if not task.node_id:
                 facts.pending += sign
             if runs and facts.is_current(task):
-                facts.good += sign
+                facts.up_to_date += sign
             else:
-                facts.bad += sign
+                facts.unsettled += sign
         elif is_up and TaskState.ASSIGNED <= state <= TaskState.RUNNING:
-            facts.bad += sign
+            facts.unsettled += sign
 
     def _count_job_task(self, facts: ServiceFacts, task: Task, sign: int, *, is_up: bool) -> None:
-        """Count the tasks of a job."""
+        """Add a job's task to its counters (`sign` 1), or subtract it (`sign` -1)."""
         job, state = facts.service.job, task.status.state
         current = job is not None and task.job_iteration == job.iteration
         if current and state == TaskState.COMPLETE:
             facts.completed += sign
         elif current and task.desired_state <= TaskState.COMPLETE:
             facts.wanted += sign
-            facts.good += sign * (state == TaskState.RUNNING and is_up)
-            facts.pending += sign * (not task.node_id)
+            if state == TaskState.RUNNING and is_up:
+                facts.up_to_date += sign
+            if not task.node_id:
+                facts.pending += sign
         elif is_up and TaskState.ASSIGNED <= state <= TaskState.RUNNING:
-            facts.bad += sign
+            facts.unsettled += sign

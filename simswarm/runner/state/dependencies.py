@@ -1,99 +1,114 @@
-"""Follows the `calls` and quorums of `applications`, to tell without requests if a service works.
+"""Determines whether a service is usable, based on the health of its declared dependencies.
 
-Not here: what a request really meets on its way (`worlds/sim/traffic/`).
+The dependencies are the `calls` and quorums under `applications`. Actual requests are simulated in
+`worlds/sim/traffic/`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from simswarm.runner.state.quorum import has_quorum, quorum_of
+from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
 from simswarm.swarm.model.specs import EndpointMode
 
 
-def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
-    """Return these services, and all that they call directly or through others."""
-    found = list(services)
-    for caller in found:
-        for call in _calls(view, caller):
-            found += [name for name in _callees(view, caller, call) if name not in found]
-    return found
+def find_called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
+    """Return these services and all services that they call, directly or transitively."""
+    reachable = list(services)
+    for caller in reachable:
+        for call in _get_declared_calls(view, caller):
+            reachable += [
+                name for name in _resolve_callees(view, caller, call) if name not in reachable
+            ]
+    return reachable
 
 
 def has_virtual_ip(view: ClusterView, name: str, networks: Sequence[str]) -> bool:
-    """True if DNS answers a name with a virtual IP on these networks."""
+    """Return True if a DNS name resolves to a virtual IP on these networks."""
     known = view.committed.services_by_name
     endpoints = (
-        known[one].service.spec.endpoint for one in view.committed.services_named(name, networks)
+        known[callee].service.spec.endpoint
+        for callee in view.committed.resolve_dns_name(name, networks)
     )
     is_plain = not name.lower().startswith("tasks.")
-    return is_plain and any(one is None or one.mode is EndpointMode.VIP for one in endpoints)
+    return is_plain and any(
+        endpoint is None or endpoint.mode is EndpointMode.VIP for endpoint in endpoints
+    )
 
 
-def called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> str:
-    """Return a name whose virtual IP a request to a service passes later; empty if there is none.
+def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> str:
+    """Return the first DNS name that a service calls via a virtual IP, or an empty string.
 
-    If the service is a proxy, it passes the request on to the name `upstream`.
+    If the service is a proxy, `upstream` is the name to which it forwards requests.
     """
     known = view.committed.services_by_name
     passed_on: tuple[Call, ...] = (Call(to=upstream),) if upstream else ()
-    behind = [name for call in passed_on for name in _callees(view, service, call)]
-    for caller in filter(known.__contains__, called_services(view, [service, *behind])):
+    behind = [name for call in passed_on for name in _resolve_callees(view, service, call)]
+    for caller in filter(known.__contains__, find_called_services(view, [service, *behind])):
         application = view.applications.get(caller)
         if application is not None and isinstance(application.resolve, int):
             continue  # It calls the tasks themselves.
         own = [network.target for network in known[caller].service.spec.task.networks]
-        for call in (*_calls(view, caller), *(passed_on if caller == service else ())):
+        for call in (*_get_declared_calls(view, caller), *(passed_on if caller == service else ())):
             if balanced := [name for name in call.names if has_virtual_ip(view, name, own)]:
                 return str(balanced[0])
     return ""
 
 
-def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:
-    """Return why a service can't answer whatever its own containers do, such as `db is down`.
+def find_broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:
+    """Return the dependency failure that makes a service unusable, such as `db is down`.
 
-    It can't without its quorum, or without a service that it must call. Empty if it can.
+    A service is unusable without its quorum, or without a service that it is required to call.
+    Return "" if all its dependencies are available.
     """
-    joined = quorum_of(view, service)
-    if joined and not any(has_quorum(view, one, joined) for one in _answering_nodes(view, service)):
+    joined = find_quorum_services(view, service)
+    if joined and not any(
+        has_quorum(view, node, joined) for node in _find_serving_nodes(view, service)
+    ):
         return f"{service} has no quorum"
     callers = (*callers, service)
-    for call in _calls(view, service):
+    for call in _get_declared_calls(view, service):
         if call.optional:
             continue
-        reasons = list(_reasons(view, _callees(view, service, call), callers))
+        reasons = list(
+            _explain_unavailable_callees(view, _resolve_callees(view, service, call), callers)
+        )
         if all(reasons):
             return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
     return ""
 
 
-def _reasons(view: ClusterView, callees: Iterable[str], callers: tuple[str, ...]) -> Iterator[str]:
-    """Yield for each callee why it doesn't answer; empty if it does."""
+def _explain_unavailable_callees(
+    view: ClusterView, callees: Iterable[str], callers: tuple[str, ...]
+) -> Iterator[str]:
+    """Yield, for each callee, the reason why it is unavailable, or "" if it is available."""
     for name in callees:
-        if not view.truth.answering[name]:
+        if not view.truth.serving[name]:
             yield f"{name} is down"
         else:
-            yield "" if name in callers else broken_dependency(view, name, callers)
+            yield "" if name in callers else find_broken_dependency(view, name, callers)
 
 
-def _calls(view: ClusterView, service: str) -> tuple[Call, ...]:
+def _get_declared_calls(view: ClusterView, service: str) -> tuple[Call, ...]:
     application = view.applications.get(service)
     return () if application is None else application.calls or ()
 
 
-def _callees(view: ClusterView, caller: str, call: Call) -> list[str]:
-    """Return the services that the names of a call mean on the networks of the caller."""
+def _resolve_callees(view: ClusterView, caller: str, call: Call) -> list[str]:
+    """Return the services that a call's names resolve to on the caller's networks."""
     known = view.committed.services_by_name
     if caller not in known:
         return []
     own = [network.target for network in known[caller].service.spec.task.networks]
-    return [one for name in call.names for one in view.committed.services_named(name, own)]
+    return [callee for name in call.names for callee in view.committed.resolve_dns_name(name, own)]
 
 
-def _answering_nodes(view: ClusterView, service: str) -> set[str]:
+def _find_serving_nodes(view: ClusterView, service: str) -> set[str]:
     containers = view.truth.containers.values()
     return {
-        one.node for one in containers if one.service == service and one.healthy and one.listening
+        container.node
+        for container in containers
+        if container.service == service and container.healthy and container.listening
     }

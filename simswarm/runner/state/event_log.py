@@ -1,6 +1,6 @@
 """Records whether each event of a run took effect.
 
-Not here: what a failed event means for the verdict (`runner/premises.py`).
+The effect of a failed event on the verdict is decided in `runner/premises.py`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import Instant
 
 Cause = Literal["command", "target", "trigger"]
-"""A command failed or didn't finish, a target matched nothing, or a trigger never fired."""
+"""The way an event failed: a command failed or didn't finish, a target matched nothing, or a
+trigger never fired.
+"""
 
 
 class ErrorResponse(NamedTuple):
@@ -35,7 +37,7 @@ class FailedEvent(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Command:
-    """A command of an event, with the result of its latest attempt."""
+    """A docker command issued by a scenario event, with the result of its latest attempt."""
 
     text: str
     error: str | None = None
@@ -61,23 +63,25 @@ class Firing:
     """The reason why the action missed a target; empty if it reached all of them."""
     commands: list[Command] = field(default_factory=list)
     pending: Callable[[], str] | None = None
-    """For an action that takes effect later: returns why it hasn't so far, or an empty text."""
+    """For an action with a delayed effect, a callback that explains why the effect is still
+    pending. It returns an empty string once the effect has occurred.
+    """
 
     def stop_waiting(self) -> None:
         """Record that the action was undone, so that it can no longer take effect."""
-        self.missed, self.pending = self._find_miss(), None
+        self.missed, self.pending = self._explain_missing_effect(), None
 
-    def _find_miss(self) -> str:
+    def _explain_missing_effect(self) -> str:
         return self.missed or (self.pending() if self.pending else "")
 
     def start_command(self, text: str) -> Command:
-        """Add a command that must succeed for this firing to count."""
+        """Register a docker command that must succeed for the event to take effect."""
         self.commands.append(Command(text))
         return self.commands[-1]
 
     def find_failure(self) -> tuple[Cause, str] | None:
-        """Return why the firing has not taken effect so far, or None if it has."""
-        if missed := self._find_miss():
+        """Return the reason why this execution of the event has had no effect, or None."""
+        if missed := self._explain_missing_effect():
             return "target", missed
         for command in self.commands:
             if command.error is None:
@@ -88,13 +92,13 @@ class Firing:
 
 
 class EventLog:
-    """The firings of the events that aren't yet known to have taken effect."""
+    """Tracks the executions of scenario events until they are known to have taken effect."""
 
     def __init__(self) -> None:
         self._firings: dict[int, tuple[Event, list[Firing]]] = {}
 
     def add(self, number: int, event: Event, firing: Firing) -> None:
-        """Record a firing after its action was executed. Its commands may end later."""
+        """Record one execution of an event. Its docker commands may still be running."""
         if event.every is None and firing.find_failure() is None:
             return  # a served swarm can get millions of events
         _, firings = self._firings.setdefault(number, (event, []))
@@ -102,7 +106,7 @@ class EventLog:
             firings.append(firing)
 
     def find_failures(self) -> Iterator[FailedEvent]:
-        """Yield the events of which no firing has taken effect, with the first firing's reason."""
+        """Yield the events that never took effect, with the reason for their first failure."""
         for number, (event, firings) in self._firings.items():
             failures = [failure for firing in firings if (failure := firing.find_failure())]
             if len(failures) == len(firings):

@@ -1,17 +1,17 @@
-"""Compares the tables by which a node routes requests with the containers that run.
+"""Compares a node's routing tables with the containers that are actually running.
 
-Both sides are written as sets of facts, so that a difference explains itself:
+Both sides are represented as sets of human-readable facts, so that differences are easy to report:
 
-    on front, tasks.web is 10.0.1.5                   names, and reverse look-ups
+    on front, tasks.web is 10.0.1.5                   DNS names and reverse lookups
     on front, 10.0.1.2 is balanced over 10.0.1.5      a virtual IP and one of its backends
     port 8000/tcp is open, and leads to 10.0.0.7      the routing mesh
     on front, 10.0.1.5 is on w2                       overlay peers
 
-The expected side comes from the engines, and from the addresses that the managers have committed.
-It shares no code with the nodes. The sides differ while gossip is under way, so the comparison
-suits a swarm that has been calm for a while.
+The expected facts are derived from the engines and from the committed addresses, independently of
+the nodes' code. The two sides differ while gossip is propagating, so the comparison is meaningful
+only after the swarm has been quiescent for a while.
 
-Not here: the rules of single steps of gossip (`check/gossip.py`).
+The invariants of individual gossip steps are checked in `check/gossip.py`.
 """
 
 from __future__ import annotations
@@ -34,32 +34,37 @@ PEER = "on {}, {} is on {}"
 
 
 class Fact(NamedTuple):
-    """One thing that a node's tables say."""
+    """One entry of a node's routing tables, such as a DNS record or a load balancer backend."""
 
     form: str
-    """One of the sentences above, with places for the other fields."""
+    """One of the format strings above, with placeholders for the other fields."""
     network: str
     """The network's id."""
     subject: str
-    """A name, an address, or a port such as `8000/tcp`."""
+    """The entry's key: a DNS name, an IP address, or a port such as `8000/tcp`."""
     value: str = ""
 
 
-def first_difference(view: ClusterView, node: str) -> str:
-    """Describe the first difference between a node's tables and the running containers; return an
-    empty text if there is none."""
+def describe_first_difference(view: ClusterView, node: str) -> str:
+    """Describe the first mismatch between a node's tables and the running containers.
+
+    Return "" if there is none.
+    """
     tables = view.gossip_tables(node)
     if tables is None:
-        return "the node has no tables"
-    own = _networks_of(view, node, tables)
-    expected, found = set(_expected(view, own)), set(found_facts(tables, node))
+        return "the node has no routing tables"
+    own = _find_joined_networks(view, node, tables)
+    expected, found = set(_compute_expected_facts(view, own)), set(read_routing_facts(tables, node))
     return describe_differences(expected - found, found - expected, own)
 
 
 def describe_differences(
     missing: Iterable[Fact], wrong: Iterable[Fact], names: Mapping[str, str]
 ) -> str:
-    """Describe the first of these facts, and count the others. `names`: of networks, by id."""
+    """Describe the first missing or incorrect routing table entry, and count the others.
+
+    `names` maps network ids to network names.
+    """
     differences = sorted(
         f"{kind}: {form.format(names.get(network, network), subject, value)}"
         for kind, facts in (("missing", missing), ("wrong", wrong))
@@ -70,20 +75,19 @@ def describe_differences(
     return "".join(differences)
 
 
-def false_tombstones(view: ClusterView, node: str) -> int:
-    """Count the entries that a node takes for deleted, although their owners have the same version
-    and haven't deleted it.
+def count_false_tombstones(view: ClusterView, node: str) -> int:
+    """Count the gossip entries that a node has marked deleted but their owner still has.
 
-    As in Docker 20.10, a node that hears late of another one leaving a network also deletes the
-    entries that it has written after coming back (moby#47728). No sync repairs that.
+    As in Docker 20.10, a node that receives a peer's network leave event late also deletes the
+    entries that the peer wrote after rejoining (moby#47728). A full sync does not repair this.
     """
     tables = view.gossip_tables(node)
     owners = filter(None, map(view.gossip_tables, view.nodes))
-    return sum(len(falsely_deleted(tables, owner)) for owner in owners) if tables else 0
+    return sum(len(find_false_tombstones(tables, owner)) for owner in owners) if tables else 0
 
 
-def falsely_deleted(tables: NodeNetworks, owner: NodeNetworks) -> list[Key]:
-    """Return the places of a node's false tombstones for the entries of one owner."""
+def find_false_tombstones(tables: NodeNetworks, owner: NodeNetworks) -> list[Key]:
+    """Return the keys of `owner`'s live entries that `tables` has wrongly marked as deleted."""
     theirs = owner.gossip.db.entries
     return [
         place
@@ -93,29 +97,31 @@ def falsely_deleted(tables: NodeNetworks, owner: NodeNetworks) -> list[Key]:
     ]
 
 
-def _nodes(view: ClusterView) -> list[Node]:
-    """Return the nodes that take part in the swarm. A machine that has lost its disk has joined
-    as a new node, and its old one is never ready again."""
+def _find_ready_nodes(view: ClusterView) -> list[Node]:
+    """Return the ready nodes.
+
+    A machine that lost its disk rejoins as a new node, and its old node never becomes ready again.
+    """
     nodes = (facts.node for facts in view.committed.nodes.values())
     return [node for node in nodes if node.status.state is NodeState.READY]
 
 
-def _networks_of(view: ClusterView, node: str, tables: NodeNetworks) -> dict[str, str]:
-    """Return the names by id of the networks that a node is on, for its tasks or for a client."""
+def _find_joined_networks(view: ClusterView, node: str, tables: NodeNetworks) -> dict[str, str]:
+    """Return id → name for the networks that a node has joined for its tasks or for a client."""
     return {
         attachment.network_id: attachment.name
-        for one in _nodes(view)
-        for attachment in one.attachments
-        if one.name == node or tables.has_client(attachment.network_id)
+        for member in _find_ready_nodes(view)
+        for attachment in member.attachments
+        if member.name == node or tables.has_client(attachment.network_id)
     }
 
 
-def _expected(view: ClusterView, networks: Collection[str]) -> Iterator[Fact]:
-    """Yield what a node on these networks must know."""
-    for node in _nodes(view):
+def _compute_expected_facts(view: ClusterView, networks: Collection[str]) -> Iterator[Fact]:
+    """Yield the routing table entries that a node attached to these networks should have."""
+    for node in _find_ready_nodes(view):
         for attachment in node.attachments:
-            if attachment.network_id in networks and not view.truth.is_away(node.name):
-                yield peer_fact(attachment, node.name)
+            if attachment.network_id in networks and not view.truth.is_unavailable(node.name):
+                yield build_peer_fact(attachment, node.name)
     for container in view.truth.containers.values():
         service = view.committed.services_by_name.get(container.service)
         task = None if service is None else service.tasks.get(container.task)
@@ -123,22 +129,22 @@ def _expected(view: ClusterView, networks: Collection[str]) -> Iterator[Fact]:
             continue
         for attachment in task.networks:
             if attachment.network_id in networks:
-                yield peer_fact(attachment, container.node)
-                yield from task_facts(task, attachment)
+                yield build_peer_fact(attachment, container.node)
+                yield from build_task_facts(task, attachment)
 
 
-def peer_fact(attachment: Attachment, node: str) -> Fact:
-    """Return the fact that the address of a task or of a load balancer is on a node."""
-    return Fact(PEER, attachment.network_id, address_of(attachment), node)
+def build_peer_fact(attachment: Attachment, node: str) -> Fact:
+    """Return the routing table entry that maps an overlay address to the node that hosts it."""
+    return Fact(PEER, attachment.network_id, get_ip_address(attachment), node)
 
 
-def task_facts(task: Task, attachment: Attachment) -> Iterator[Fact]:
-    """Yield the names, backends and ports that lead to a task on one network."""
-    network, address = attachment.network_id, address_of(attachment)
-    if virtual_ip := virtual_ip_of(task, network):
+def build_task_facts(task: Task, attachment: Attachment) -> Iterator[Fact]:
+    """Yield the DNS names, backends and ports that route to a task on one network."""
+    network, address = attachment.network_id, get_ip_address(attachment)
+    if virtual_ip := get_virtual_ip(task, network):
         yield Fact(BACKEND, network, virtual_ip, address)
     if attachment.name == INGRESS:
-        for port in ingress_ports(task):
+        for port in get_ingress_ports(task):
             yield Fact(OPEN_PORT, network, port)
             yield Fact(PORT_BACKEND, network, port, address)
         return
@@ -149,8 +155,8 @@ def task_facts(task: Task, attachment: Attachment) -> Iterator[Fact]:
         yield Fact(NAME, network, name, virtual_ip or address)
 
 
-def found_facts(tables: NodeNetworks, node: str) -> Iterator[Fact]:
-    """Yield what a node's tables hold, by the look-ups that route requests."""
+def read_routing_facts(tables: NodeNetworks, node: str) -> Iterator[Fact]:
+    """Yield a node's routing table entries, using the same lookups as request routing."""
     discovery = tables.discovery
     for id, name in discovery.names:
         for address in discovery.resolve(id, name):
@@ -163,11 +169,11 @@ def found_facts(tables: NodeNetworks, node: str) -> Iterator[Fact]:
         for address in (balancer.servers if balancer else ()) or ("nothing",):
             yield Fact(BACKEND, id, virtual_ip, address)
     for port in discovery.open_ports:
-        written = f"{port.published}/{port.protocol}"
-        yield Fact(OPEN_PORT, discovery.ingress, written)
+        port_name = f"{port.published}/{port.protocol}"
+        yield Fact(OPEN_PORT, discovery.ingress, port_name)
         balancer = discovery.balancer_of_port(port.published)
         for address in balancer.servers if balancer else ():
-            yield Fact(PORT_BACKEND, discovery.ingress, written, address)
+            yield Fact(PORT_BACKEND, discovery.ingress, port_name, address)
     for id, overlay in tables.overlays.items():
         for address in (*overlay.peers, *overlay.reachable):
             host = overlay.host_of(address)
@@ -175,22 +181,29 @@ def found_facts(tables: NodeNetworks, node: str) -> Iterator[Fact]:
                 yield Fact(PEER, id, address, host or node)
 
 
-def ingress_ports(task: Task) -> tuple[str, ...]:
+def get_ingress_ports(task: Task) -> tuple[str, ...]:
     """Return the ports of a task in the routing mesh, such as `8000/tcp`."""
     ports = task.endpoint.ports if task.endpoint else ()
     return tuple(f"{port.published}/{port.protocol}" for port in ports if port.mode == "ingress")
 
 
-def virtual_ip_of(task: Task, network: str) -> str:
+def get_virtual_ip(task: Task, network: str) -> str:
     """Return the virtual IP of a task's service on a network; empty if there is none."""
     known = task.endpoint.virtual_ips if task.endpoint else ()
-    return next((_ip(one.address) for one in known if one.network_id == network), "")
+    return next(
+        (
+            _strip_prefix_length(address.address)
+            for address in known
+            if address.network_id == network
+        ),
+        "",
+    )
 
 
-def address_of(attachment: Attachment) -> str:
-    """Return an attachment's address, without the length of its subnet."""
-    return _ip(attachment.addresses[0])
+def get_ip_address(attachment: Attachment) -> str:
+    """Return an attachment's IP address, without the prefix length."""
+    return _strip_prefix_length(attachment.addresses[0])
 
 
-def _ip(address: str) -> str:
+def _strip_prefix_length(address: str) -> str:
     return address.partition("/")[0]

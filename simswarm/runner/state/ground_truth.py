@@ -1,15 +1,14 @@
-"""The real state, whatever the managers believe: containers, processes, leaders.
+"""Tracks the actual state of containers, processes and leaders, as opposed to the stored state.
 
-Built from trace records alone (`engine.container`, `process.*`, `secret.*`, `raft.role`, `call` …),
-so the same code follows a simulated and a live swarm.
+The state is built only from trace records (`engine.container`, `process.*`, `secret.*`,
+`raft.role`, `call` …), so the same code works for simulated and live swarms. The committed state is
+in `committed.py`.
 
 Invariants:
     I1. A container counts from its `start` to its `die`, or to the crash of its node.
-    I2. A node knows a secret from its delivery to its removal, or to its own crash: agents and
-        containers keep secrets in memory.
-    I3. With a health check, a container counts as healthy only from the check's first success on.
-
-Not here: what is committed (`committed.py`).
+    I2. A node holds a secret from its delivery until its removal or the node's crash, because
+        agents and containers keep secrets in memory.
+    I3. A container with a health check counts as healthy only after the check first succeeds.
 """
 
 from __future__ import annotations
@@ -18,15 +17,15 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simswarm.docker.units import plain_image
+from simswarm.docker.units import strip_image_digest
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.image_names import is_same_image
-from simswarm.worlds.sim.machine.registry import first_image
+from simswarm.worlds.sim.machine.registry import get_initial_image
 
 
 class Container:
-    """One container that runs."""
+    """A running container, as reported by trace records."""
 
     __slots__ = (
         "digest",
@@ -46,22 +45,23 @@ class Container:
         self.slot: int | None = record.get("slot")
         self.image: str = record.get("image", "")
         self.digest: str = record.get("digest", "")
-        """Empty if it runs the image that its name pins, or the first image of its tag."""
+        """The image digest; "" if it is the one pinned in the image name, or the tag's first image.
+        """
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
-        """True while it accepts connections."""
+        """True while the container accepts connections."""
         self.is_bound = True
-        """False if its start was interrupted, so that it never gets its service's requests."""
+        """False if the start was interrupted, so the container never joins the load balancer."""
 
 
 def runs_image(actual: str, wanted: str) -> bool:
-    """Return True if a task's image is the wanted one, which may leave out the digest."""
-    return is_same_image(actual, wanted) or is_same_image(plain_image(actual), wanted)
+    """Return True if the image `actual` matches `wanted`, in which the digest is optional."""
+    return is_same_image(actual, wanted) or is_same_image(strip_image_digest(actual), wanted)
 
 
 class LeaderChange(NamedTuple):
-    """A manager won an election."""
+    """A change of Raft leader: the time of the election, the new leader and the term."""
 
     at: Instant
     leader: str
@@ -70,25 +70,25 @@ class LeaderChange(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class GroundTruth:
-    """The containers, processes and leaders of a run."""
+    """The actual state of a run's containers, processes and Raft leaders."""
 
     revision: int = 0
-    """Increases with every record that may have changed the state."""
+    """A counter that increases with every record that may have changed the state."""
     containers: dict[tuple[str, str], Container] = field(default_factory=dict)
     """(Node, task) → container."""
     healthy: dict[str, int] = field(default_factory=dict)
-    """Service → containers that run and are healthy."""
-    answering: Counter[str] = field(default_factory=Counter)
-    """Service → containers that run, are healthy, listen and can get the service's requests."""
+    """Service → the number of its running, healthy containers."""
+    serving: Counter[str] = field(default_factory=Counter)
+    """Service → the number of its healthy, listening containers that can receive requests."""
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
     booting: dict[str, Instant] = field(default_factory=dict)
-    """Nodes among them whose machine boots, and since when."""
+    """The down nodes that are booting, with the time at which the boot began."""
     halted: dict[str, str] = field(default_factory=dict)
-    """Nodes among them that stopped by themselves, and why."""
+    """The nodes that stopped themselves after a fatal error, each with the reason."""
     failed: dict[str, None] = field(default_factory=dict)
-    """Nodes whose engine runs, but has refused the swarm's damaged files."""
+    """Nodes whose engine is running but refused to load corrupt swarm state."""
     left: dict[str, None] = field(default_factory=dict)
     """Nodes that have left the swarm and haven't joined again."""
     group: dict[int, str] = field(default_factory=dict)
@@ -100,19 +100,19 @@ class GroundTruth:
     disk_lost_at: dict[str, Instant] = field(default_factory=dict)
     """Node → the time at which it last lost its disk, and all volumes on it."""
     existing_volumes: dict[str, list[str]] = field(default_factory=dict)
-    """Volume → the nodes that had data of it before the scenario began."""
+    """Volume → the nodes that held its data before the scenario began."""
     paused: dict[str, None] = field(default_factory=dict)
     stopping: dict[str, None] = field(default_factory=dict)
-    """The nodes that only wait for their containers to end before they shut down."""
+    """The nodes that are shutting down and waiting for their containers to exit."""
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
     """Manager → (role, term), as it last reported them."""
     term: int = 0
     leader_changes: list[LeaderChange] = field(default_factory=list)
     snapshots: int = 0
-    """The number of snapshots that managers have made or installed since the swarm is up."""
+    """The number of snapshots that managers have created or installed since the swarm formed."""
     _leaders: dict[int, dict[str, None]] = field(default_factory=dict)
     max_leaders_per_term: int = 0
-    """More than 1 violates Raft's election safety."""
+    """The most leaders seen in any term. More than 1 violates Raft's election safety."""
     secret_holders: dict[tuple[str, str], dict[str, None]] = field(default_factory=dict)
     """("secret" or "config", name) → nodes whose agents hold it."""
     network_copies: dict[str, dict[str, None]] = field(default_factory=dict)
@@ -120,30 +120,30 @@ class GroundTruth:
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
     """Node → the newest command that a client sent there, its output and its error."""
     event_commands: dict[str, dict[str, str]] = field(default_factory=dict)
-    """The same by the id of the event that sent it."""
+    """Event id → the latest command that the event sent, its output and its error."""
     request_errors: dict[str, Counter[str]] = field(default_factory=dict)
     """Flow → error → the number of requests that failed with it."""
     last_request_errors: dict[str, str] = field(default_factory=dict)
     """Flow → the error of the request that failed last."""
     gossip_members: dict[str, dict[str, bool]] = field(default_factory=dict)
-    """Node → other node → True if it is in the first one's gossip group."""
+    """Node → peer → True if the node considers the peer a member of its gossip group."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
-    """Node → the number of times that some node took it for dead."""
+    """Node → the number of times that any peer declared it dead."""
     image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
-    """An action of engines (`start`, `stop`, …, and `check` of health) → the images it was for."""
+    """Engine action (`start`, `stop`, …, or `check` for health checks) → the affected images."""
     started_last: dict[str, Instant] = field(default_factory=dict)
     """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
-        """True if a node's process runs, and is neither paused nor about to end."""
+        """Return True if a node's process is running, and is neither paused nor shutting down."""
         return node not in self.down and node not in self.paused and node not in self.stopping
 
-    def is_away(self, node: str) -> bool:
-        """True if a node can't run tasks, because it is down or has failed."""
+    def is_unavailable(self, node: str) -> bool:
+        """Return True if a node can't run tasks, because it is down or has failed."""
         return node in self.down or node in self.failed
 
     def count(self, service: str, image: str | None) -> int:
-        """Count the healthy containers of a service; with `image`, only those that run it."""
+        """Count a service's healthy containers, optionally only those that run `image`."""
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
@@ -154,38 +154,42 @@ class GroundTruth:
 
     def count_versions(self, service: str) -> int:
         """Count the different images that the containers of a service run."""
-        own = (one for one in self.containers.values() if one.service == service)
-        return len({one.digest or first_image(one.image).digest for one in own})
+        own = (container for container in self.containers.values() if container.service == service)
+        return len(
+            {container.digest or get_initial_image(container.image).digest for container in own}
+        )
 
-    def healthy_on(self, service: str, node: str) -> int:
-        """Healthy containers of a service on one node."""
+    def count_healthy_on_node(self, service: str, node: str) -> int:
+        """Return the number of a service's healthy containers on one node."""
         return self._healthy_on.get((service, node), 0)
 
-    def serves(self, manager: str) -> bool:
-        """True if a member of the Raft group is up and hasn't lost its Raft state."""
+    def is_functioning_manager(self, manager: str) -> bool:
+        """Return True if a member of the Raft group is up and hasn't lost its Raft state."""
         return self.is_up(manager) and manager not in self.lost_disks and manager not in self.failed
 
     @property
     def leader(self) -> str:
-        """The leader with the highest term among the managers that are up, or ""."""
-        found, highest = "", -1
+        """The name of the running Raft leader with the highest term, or an empty string."""
+        leader, highest = "", -1
         for name, (role, term) in self.roles.items():
             if role == "leader" and term > highest and name not in self.down:
-                found, highest = name, term
-        return found
+                leader, highest = name, term
+        return leader
 
     @property
-    def changes_since_up(self) -> int:
-        """The number of elections won after the swarm has formed (t = 0)."""
+    def leader_change_count(self) -> int:
+        """The number of elections won since the swarm formed (t = 0)."""
         return sum(change.at > 0 for change in self.leader_changes)
 
     def move_origin(self, delay: Duration) -> None:
-        """Count the times so far from a later t = 0."""
-        self.leader_changes = [one._replace(at=one.at - delay) for one in self.leader_changes]
+        """Shift the recorded times so that t = 0 is `delay` later."""
+        self.leader_changes = [
+            change._replace(at=change.at - delay) for change in self.leader_changes
+        ]
         self.started_last = {image: at - delay for image, at in self.started_last.items()}
 
-    def leader_since(self, instant: Instant) -> LeaderChange | None:
-        """Return the first election won at or after this time."""
+    def find_leader_change_since(self, instant: Instant) -> LeaderChange | None:
+        """Return the first Raft leader change at or after the given time, or None."""
         return next((change for change in self.leader_changes if change.at >= instant), None)
 
     def on_record(self, record: TraceRecord) -> None:
@@ -194,15 +198,15 @@ class GroundTruth:
             case "engine.container":
                 self._on_container(record)
             case "engine.health":
-                self._on_health(record)
+                self._on_container_health_change(record)
             case "engine.listen":
-                self._on_listen(record)
+                self._on_container_listening_change(record)
             case "task.unbound":
-                self._on_unbound(record)
+                self._on_container_unbound(record)
             case "engine.network":
-                self._on_network(record)
+                self._on_network_record(record)
             case "raft.role":
-                self._on_role(record)
+                self._on_raft_role_change(record)
             case "raft.snapshot" if record.t > 0:
                 self.snapshots += 1
             case "node.manager" if record.get("action") == "stop":
@@ -216,24 +220,24 @@ class GroundTruth:
                 self.stopping[record.node] = None
                 self.roles.pop(record.node, None)
             case "node.left":
-                self._on_left(record.node)
+                self._on_node_left(record.node)
             case "node.state" if record.get("from") is None:  # a new node object
                 self.left.pop(record.get("subject", ""), None)
             case "raft.member":
-                self._on_member(record)
+                self._on_raft_membership_change(record)
             case "process.crash":
                 self._on_crash(record)
                 self._forget_gossip(record.node)
             case "gossip.member":
-                self._gossip(record)
+                self._on_gossip_member(record)
             case "overlay.record":
                 pass  # A node's tables have changed, and conditions read them directly.
             case "secret.delivered" | "config.delivered":
-                self.secret_holders.setdefault(_secret_or_config(record), {})[record.node] = None
+                self._add_secret_holder(record)
             case "secret.removed" | "config.removed":
-                self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
+                self._remove_secret_holder(record)
             case "process.power" if record.get("on"):
-                # A live record is later than the moment that expectations know the boot by.
+                # Use the scheduled time, as expectations do: a live run's record is later.
                 self.booting[record.node] = int(record.get("due", 0))
             case "process.power":
                 self.booting.pop(record.node, None)
@@ -249,7 +253,7 @@ class GroundTruth:
             case "process.resume":
                 self.paused.pop(record.node, None)
             case "call":
-                self._on_call(record)
+                self._on_api_call_record(record)
             case "request.failed":
                 self._on_failed_request(record.get("flow", ""), record.get("error", ""))
             case "volume.existing":
@@ -258,13 +262,13 @@ class GroundTruth:
                 return
         self.revision += 1
 
-    def _on_left(self, node: str) -> None:
+    def _on_node_left(self, node: str) -> None:
         self.failed.pop(node, None)
         self.left[node] = None
         self._forget_gossip(node)
         self.lost_disks[node] = None  # a manager that left still counts for the Raft group
 
-    def _on_call(self, record: TraceRecord) -> None:
+    def _on_api_call_record(self, record: TraceRecord) -> None:
         fields = {"command": "method", "output": "result", "error": "error"}
         command = {name: record.get(field) or "" for name, field in fields.items()}
         self.last_commands[record.get("target") or record.node] = command
@@ -278,14 +282,15 @@ class GroundTruth:
     def _forget_gossip(self, node: str) -> None:
         self.gossip_members.pop(node, None)
 
-    def _gossip(self, record: TraceRecord) -> None:
+    def _on_gossip_member(self, record: TraceRecord) -> None:
         subject, state = record.get("subject", ""), record.get("to")
         self.gossip_members.setdefault(record.node, {})[subject] = state in ("alive", "suspect")
-        self.gossip_deaths[subject] += state == "dead"
+        self.gossip_deaths[subject] += 1 if state == "dead" else 0
 
     def gossip_group_size(self, node: str) -> int:
-        """Count the members of a node's gossip group, with itself; 0 if it is down."""
-        return (node not in self.down) + sum(self.gossip_members.get(node, {}).values())
+        """Return the size of a node's gossip group, including the node itself; 0 if it is down."""
+        itself = 0 if node in self.down else 1
+        return itself + sum(self.gossip_members.get(node, {}).values())
 
     def _on_container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))
@@ -297,49 +302,50 @@ class GroundTruth:
                 if not container.healthy:
                     self.image_actions["check"].add(container.image)
                 self.containers[key] = container
-                self._adjust_healthy(container, 1)
+                self._adjust_healthy_container_count(container, 1)
             case "die":
                 gone = self.containers.pop(key, None)
                 if gone is not None:
-                    self._adjust_healthy(gone, -1)
+                    self._adjust_healthy_container_count(gone, -1)
 
-    def _on_network(self, record: TraceRecord) -> None:
+    def _on_network_record(self, record: TraceRecord) -> None:
         copies = self.network_copies.setdefault(record.node, {})
         if record.get("action") == "create":
             copies[record.get("id", "")] = None
         else:
             copies.pop(record.get("id", ""), None)
 
-    def _on_health(self, record: TraceRecord) -> None:
+    def _on_container_health_change(self, record: TraceRecord) -> None:
         container = self.containers.get((record.node, record.get("task", "")))
         healthy = bool(record.get("healthy"))
         if container is not None and container.healthy != healthy:
-            self._adjust_healthy(container, -1)
+            self._adjust_healthy_container_count(container, -1)
             container.healthy = healthy
-            self._adjust_healthy(container, 1)
+            self._adjust_healthy_container_count(container, 1)
 
-    def _on_listen(self, record: TraceRecord) -> None:
+    def _on_container_listening_change(self, record: TraceRecord) -> None:
         container = self.containers.get((record.node, record.get("task", "")))
         if container is not None:
-            self._adjust_healthy(container, -1)
+            self._adjust_healthy_container_count(container, -1)
             container.listening = bool(record.get("listening"))
-            self._adjust_healthy(container, 1)
+            self._adjust_healthy_container_count(container, 1)
 
-    def _on_unbound(self, record: TraceRecord) -> None:
+    def _on_container_unbound(self, record: TraceRecord) -> None:
         container = self.containers.get((record.node, record.get("task", "")))
         if container is not None:
-            self._adjust_healthy(container, -1)
+            self._adjust_healthy_container_count(container, -1)
             container.is_bound = False
-            self._adjust_healthy(container, 1)
+            self._adjust_healthy_container_count(container, 1)
 
-    def _adjust_healthy(self, container: Container, sign: int) -> None:
+    def _adjust_healthy_container_count(self, container: Container, sign: int) -> None:
         if container.healthy:
             service, place = container.service, (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
-            self.answering[service] += sign * (container.listening and container.is_bound)
+            is_serving = container.listening and container.is_bound
+            self.serving[service] += sign if is_serving else 0
 
-    def _on_role(self, record: TraceRecord) -> None:
+    def _on_raft_role_change(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))
         self.roles[record.node] = (role, term)
         self.term = max(self.term, term)
@@ -350,7 +356,7 @@ class GroundTruth:
         leaders[record.node] = None
         self.max_leaders_per_term = max(self.max_leaders_per_term, len(leaders))
 
-    def _on_member(self, record: TraceRecord) -> None:
+    def _on_raft_membership_change(self, record: TraceRecord) -> None:
         """Add a member to the Raft group, or remove one."""
         raft_id, name = int(record.get("raft_id", 0)), str(record.get("subject", ""))
         if record.get("action") == "remove":
@@ -382,16 +388,25 @@ class GroundTruth:
             return  # only dockerd died: later records report what happens to its containers
         self._forget_secrets(record.node)
         for key in [key for key in self.containers if key[0] == record.node]:
-            self._adjust_healthy(self.containers.pop(key), -1)
+            self._adjust_healthy_container_count(self.containers.pop(key), -1)
+
+    def _add_secret_holder(self, record: TraceRecord) -> None:
+        """Record that a secret or config was delivered to a node."""
+        holders = self.secret_holders.setdefault(_get_secret_or_config_key(record), {})
+        holders[record.node] = None
+
+    def _remove_secret_holder(self, record: TraceRecord) -> None:
+        """Record that a secret or config was removed from a node."""
+        holders = self.secret_holders.get(_get_secret_or_config_key(record), {})
+        holders.pop(record.node, None)
 
     def _forget_secrets(self, node: str) -> None:
-        """Forget the secrets and configs of a node whose agent has stopped: a new agent gets them
-        again."""
+        """Clear a node's secrets and configs when its agent stops; a new agent refetches them."""
         for nodes in self.secret_holders.values():
             nodes.pop(node, None)
 
 
-def _secret_or_config(record: TraceRecord) -> tuple[str, str]:
-    """Kind and name of the secret or config that a record is about."""
+def _get_secret_or_config_key(record: TraceRecord) -> tuple[str, str]:
+    """Return the kind and the name of the secret or config that a record refers to."""
     kind = record.kind.partition(".")[0]
     return kind, str(record.get(kind, ""))

@@ -1,4 +1,4 @@
-"""Finds the services that form a quorum, and decides if it has a majority."""
+"""Determines which services form an application-level quorum, and whether it has a majority."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import Availability
 
 
-def quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
-    """Return the services that form a quorum with this one, whichever of them declares it."""
+def find_quorum_services(view: ClusterView, service: str) -> tuple[str, ...]:
+    """Return the services that share an application-level quorum with the given service.
+
+    Any of these services may declare the quorum.
+    """
     for name, application in view.applications.items():
         state = application.state
         if state == "quorum" and name == service:
@@ -22,36 +25,37 @@ def quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
 
 
 def has_quorum(view: ClusterView, node: str, services: Sequence[str]) -> bool:
-    """True if a node reaches a majority of the members of these services.
+    """Return True if a node can reach a majority of the members of these services.
 
-    A member must listen, and be healthy: until then Swarm doesn't resolve its name for the others.
+    A member must be listening and healthy; Swarm doesn't resolve its name until it is healthy.
     """
+    # The old and the new task of a slot count as one member.
     reached = {
-        (one.service, one.slot or one.node)  # the old and the new task of a slot are one member
-        for one in view.truth.containers.values()
-        if one.service in services
-        and one.healthy
-        and one.listening
-        and view.can_containers_talk(node, one.node)
+        (container.service, container.slot or container.node)
+        for container in view.truth.containers.values()
+        if container.service in services
+        and container.healthy
+        and container.listening
+        and view.can_containers_communicate(node, container.node)
     }
-    return 2 * len(reached) > _members(view, services)
+    return 2 * len(reached) > _count_quorum_members(view, services)
 
 
-def _members(view: ClusterView, services: Iterable[str]) -> int:
-    """Count the members of the quorum that these services form, running or not.
+def _count_quorum_members(view: ClusterView, services: Iterable[str]) -> int:
+    """Count the members of an application-level quorum, including those that aren't running.
 
     They are a service's replicas, or for a global service its eligible nodes. A node that is down
     counts, and so does a drained one that has had a task. A service counts as at least one member,
     since the others still wait for one that was removed or scaled to 0.
     """
-    return sum(max(1, _members_of(view, name)) for name in services)
+    return sum(max(1, _count_service_members(view, name)) for name in services)
 
 
-def _members_of(view: ClusterView, name: str) -> int:
+def _count_service_members(view: ClusterView, name: str) -> int:
     service = view.committed.services_by_name.get(name)
     if service is None:
         return 0
-    if not service.has_node_tasks:
+    if not service.is_per_node:
         return service.desired
     constraints = service.service.spec.task.placement.constraints
     used = {task.node_id for task in service.tasks.values()}

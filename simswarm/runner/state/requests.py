@@ -1,10 +1,10 @@
-"""Keeps the requests of `traffic` by flow, for expectations about a window of time.
+"""Records the requests of each `traffic` flow, so that expectations can query time windows.
+
+The expectations are evaluated in `runner/expectations/availability.py`.
 
 Invariants:
-    I1. A request counts at the time at which it was sent, whenever it ends.
+    I1. A request is attributed to the time at which it was sent, regardless of when it ends.
     I2. A missed request, which a live run couldn't measure, counts neither as sent nor as failed.
-
-Not here: judging them (`runner/expectations/availability.py`).
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from typing import NamedTuple, TypeAlias
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 Span: TypeAlias = tuple[Instant | None, Instant | None]
-"""First instant, and the first one after the end; None: not known, so everything counts."""
+"""A half-open time interval (start, end). None means unbounded on that side."""
 WHOLE_RUN: Span = (None, None)
 FAILED: Duration = 2**63 - 1
-"""The latency of a request that has failed: above any limit."""
-UNDER_WAY: Duration = -1
-"""The latency of a request that hasn't ended."""
+"""The sentinel latency of a failed request, which exceeds every limit."""
+IN_FLIGHT: Duration = -1
+"""The sentinel latency of a request that is still in flight."""
 
 
-class Skipped(NamedTuple):
-    """A time in which requests were due and weren't sent."""
+class SkippedPeriod(NamedTuple):
+    """A period in which scheduled requests were not sent, with the reason."""
 
     first: Instant
     last: Instant
@@ -36,10 +36,11 @@ class Skipped(NamedTuple):
 
 
 class Requests:
-    """The requests of all flows.
+    """The request logs of all traffic flows.
 
-    `flow` is a name from `flow_names`. `services` are those that a request counts for: the one that
-    `to` selected when it was sent, and the proxy of `through`.
+    In all methods, `flow` is a name from `list_flow_names`. `services` are the services that a
+    request is attributed to: the service that `to` selected when it was sent, and the proxy in
+    `through`.
     """
 
     def __init__(self) -> None:
@@ -48,53 +49,53 @@ class Requests:
         )
 
     def begin(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
-        """Note that a request is sent now; `add` follows when it has ended."""
-        for log in self._logs_of(flow, services):
+        """Record that a request is sent. Call `add` when it completes."""
+        for log in self._get_logs(flow, services):
             log.begin(sent)
 
     def add(
         self, flow: str, services: tuple[str, ...], sent: Instant, latency: Duration | None
     ) -> None:
-        """End a request, perhaps after later ones; without latency if it failed."""
-        for log in self._logs_of(flow, services):
+        """Record a request's completion, in any order. `latency` is None if it failed."""
+        for log in self._get_logs(flow, services):
             log.add(sent, latency)
 
-    def add_break(self, flow: str, services: tuple[str, ...], now: Instant) -> None:
-        """Add a kept connection that was found broken now."""
-        for log in self._logs_of(flow, services):
-            log.add_break(now)
+    def record_broken_connection(self, flow: str, services: tuple[str, ...], now: Instant) -> None:
+        """Record that a persistent connection was found to be broken."""
+        for log in self._get_logs(flow, services):
+            log.record_broken_connection(now)
 
     def skip(self, flow: str, services: tuple[str, ...], now: Instant, reason: str) -> None:
-        """Note a request that was due and wasn't sent or simulated.
+        """Record a scheduled request that was not sent or simulated.
 
         `reason` completes "… were not sent: ", such as "its client api didn't run".
         """
-        for log in self._logs_of(flow, services):
+        for log in self._get_logs(flow, services):
             log.skip(now, reason)
 
     def cancel(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
-        """Forget a request that is under way."""
-        for log in self._logs_of(flow, services):
+        """Discard a request that is in flight."""
+        for log in self._get_logs(flow, services):
             log.cancel(sent)
 
     def miss(self, flow: str, services: tuple[str, ...], due: Instant, reason: str) -> None:
-        """Note a request that a real client would have sent, and whose outcome isn't known."""
-        for log in self._logs_of(flow, services):
+        """Record a request that was due but couldn't be measured, so its outcome is unknown."""
+        for log in self._get_logs(flow, services):
             log.miss(due, reason)
 
     def log(self, flow: str, service: str | None = None) -> RequestLog:
-        """Return a flow's requests: all of them, or those that count for a service."""
+        """Return a flow's request log, optionally restricted to the requests for `service`."""
         return self._logs[flow][service]
 
-    def to_service(self, service: str) -> list[RequestLog]:
-        """Return the requests that count for a service, by flow."""
+    def get_service_logs(self, service: str) -> list[RequestLog]:
+        """Return one log per flow with the requests that are attributed to a service."""
         return [logs[service] for logs in self._logs.values() if service in logs]
 
     def services(self, flow: str, span: Span) -> list[str]:
-        """Return the services that a flow's requests have counted for."""
+        """Return the services to which a flow sent requests within `span`."""
         return [name for name, log in self._logs[flow].items() if name and log.sent(span)]
 
-    def _logs_of(self, flow: str, services: tuple[str, ...]) -> list[RequestLog]:
+    def _get_logs(self, flow: str, services: tuple[str, ...]) -> list[RequestLog]:
         logs = self._logs[flow]
         return [logs[service] for service in dict.fromkeys((None, *services))]
 
@@ -107,25 +108,25 @@ class RequestLog:
         self._latencies = array("q")
         self._failed = array("q")
         self._breaks = array("q")
-        self._under_way: Counter[Instant] = Counter()
-        self._skipped: dict[str, list[Skipped]] = {}
-        """By reason."""
+        self._in_flight: Counter[Instant] = Counter()
+        self._skipped: dict[str, list[SkippedPeriod]] = {}
+        """Reason → the periods in which requests were skipped for that reason."""
         self._missed = array("q")
-        self._why_missed: dict[Instant, str] = {}
+        self._miss_reasons: dict[Instant, str] = {}
         self._slowest: Duration = 0
         """The highest latency of a successful request."""
         self.has_last_failed = False
         """True if the request that ended last has failed."""
 
     def begin(self, sent: Instant) -> None:
-        """Note that a request is sent now; `add` follows when it has ended."""
+        """Record that a request is sent. Call `add` when it completes."""
         self._sent.append(sent)
-        self._latencies.append(UNDER_WAY)
-        self._under_way[sent] += 1
+        self._latencies.append(IN_FLIGHT)
+        self._in_flight[sent] += 1
 
     def add(self, sent: Instant, latency: Duration | None) -> None:
-        """End a request, perhaps after later ones; without latency if it failed."""
-        self._latencies[self._end(sent)] = FAILED if latency is None else latency
+        """Record a request's completion, in any order. `latency` is None if it failed."""
+        self._latencies[self._finish_request(sent)] = FAILED if latency is None else latency
         self.has_last_failed = latency is None
         if latency is None:
             insort(self._failed, sent)
@@ -133,98 +134,109 @@ class RequestLog:
             self._slowest = max(self._slowest, latency)
 
     def cancel(self, sent: Instant) -> None:
-        """Forget a request that is under way."""
-        index = self._end(sent)
+        """Discard a request that is in flight."""
+        index = self._finish_request(sent)
         del self._sent[index], self._latencies[index]
 
-    def _end(self, sent: Instant) -> int:
-        """Stop counting a request as under way, and return its index."""
-        self._under_way[sent] -= 1
-        if not self._under_way[sent]:
-            del self._under_way[sent]
-        return self._latencies.index(UNDER_WAY, bisect_left(self._sent, sent))
+    def _finish_request(self, sent: Instant) -> int:
+        """Remove a request from the in-flight count, and return its index."""
+        self._in_flight[sent] -= 1
+        if not self._in_flight[sent]:
+            del self._in_flight[sent]
+        return self._latencies.index(IN_FLIGHT, bisect_left(self._sent, sent))
 
     def miss(self, due: Instant, reason: str) -> None:
-        """Note a request whose outcome isn't known, perhaps after later ones."""
+        """Record a request whose outcome is unknown. Calls may arrive out of order."""
         insort(self._missed, due)
-        self._why_missed[due] = reason
+        self._miss_reasons[due] = reason
 
     def missed(self, span: Span) -> int:
-        """Count the requests whose outcome isn't known."""
-        return len(_indices(self._missed, span))
+        """Count the requests within `span` that couldn't be measured."""
+        return len(_find_index_range(self._missed, span))
 
-    def why_missed(self, span: Span) -> str:
-        """Return the reason for the first of them, which must exist."""
-        return self._why_missed[self._missed[_indices(self._missed, span)[0]]]
+    def get_first_miss_reason(self, span: Span) -> str:
+        """Return the reason why the first unmeasured request in `span` wasn't measured.
+
+        The span must contain at least one such request.
+        """
+        return self._miss_reasons[self._missed[_find_index_range(self._missed, span)[0]]]
 
     @property
-    def reasons_of_missed(self) -> Counter[str]:
-        """The number of missed requests by reason."""
-        return Counter(self._why_missed.values())
+    def misses_by_reason(self) -> Counter[str]:
+        """The number of unmeasured requests, grouped by reason."""
+        return Counter(self._miss_reasons.values())
 
-    def at_worst(self) -> RequestLog:
-        """Return the requests that have ended, with each missed one as a failure."""
+    def build_worst_case_log(self) -> RequestLog:
+        """Return a log of the completed requests, with unmeasured requests added as failures."""
         worst = RequestLog()
         missed = ((due, FAILED) for due in self._missed)
         for sent, latency in merge(self.outcomes(WHOLE_RUN), missed):
-            if latency != UNDER_WAY:
+            if latency != IN_FLIGHT:
                 worst.begin(sent)
                 worst.add(sent, None if latency == FAILED else latency)
         return worst
 
-    def add_break(self, now: Instant) -> None:
-        """Add a kept connection that was found broken now."""
+    def record_broken_connection(self, now: Instant) -> None:
+        """Record that a persistent connection was found to be broken."""
         self._breaks.append(now)
 
     def skip(self, now: Instant, reason: str) -> None:
-        """Note a request that wasn't sent. It extends the last such time, unless that is more than
-        a second ago and requests have been sent since."""
+        """Record a request that was not sent.
+
+        This extends the last skipped period with the same reason, unless that period ended more
+        than a second ago and requests have been sent since.
+        """
         times = self._skipped.setdefault(reason, [])
         if times and (now - times[-1].last <= SECOND or not self.sent((times[-1].last, None))):
             times[-1] = times[-1]._replace(last=now)
         else:
-            times.append(Skipped(now, now, reason))
+            times.append(SkippedPeriod(now, now, reason))
 
     def sent(self, span: Span) -> int:
-        """Count the requests, ended or not."""
-        return len(_indices(self._sent, span))
+        """Count the requests sent within `span`, including those in flight."""
+        return len(_find_index_range(self._sent, span))
 
     def failed(self, span: Span) -> int:
         """Count the requests that have failed."""
-        return len(_indices(self._failed, span))
+        return len(_find_index_range(self._failed, span))
 
     def broken(self, span: Span) -> int:
         """Count the connections that broke."""
-        return len(_indices(self._breaks, span))
+        return len(_find_index_range(self._breaks, span))
 
-    def under_way(self, start: Instant, end: Instant) -> int:
-        """Count the requests that haven't ended yet."""
-        return sum(count for sent, count in self._under_way.items() if start <= sent < end)
+    def count_in_flight(self, start: Instant, end: Instant) -> int:
+        """Count the requests sent from `start` to before `end` that are still in flight."""
+        return sum(count for sent, count in self._in_flight.items() if start <= sent < end)
 
-    def hangs(self) -> bool:
-        """True if a request has been under way for longer than any successful one took, by the time
-        of the newest request."""
-        return bool(self._under_way) and self._sent[-1] - min(self._under_way) > self._slowest
+    def has_stalled_request(self) -> bool:
+        """Return True if a request has been in flight for longer than the slowest successful one.
 
-    def skipped(self, start: Instant, end: Instant) -> list[Skipped]:
-        """Return the times in which requests weren't sent, cut to a window."""
+        Its age is measured at the time of the most recent request.
+        """
+        return bool(self._in_flight) and self._sent[-1] - min(self._in_flight) > self._slowest
+
+    def skipped(self, start: Instant, end: Instant) -> list[SkippedPeriod]:
+        """Return the periods in which requests were skipped, clipped to a window."""
         return sorted(
-            Skipped(max(start, one.first), min(end, one.last), one.reason)
+            SkippedPeriod(max(start, time.first), min(end, time.last), time.reason)
             for times in self._skipped.values()
-            for one in times
-            if one.first < end and one.last >= start
+            for time in times
+            if time.first < end and time.last >= start
         )
 
     def outcomes(self, span: Span) -> Iterator[tuple[Instant, Duration]]:
-        """Yield for each request when it was sent, and its latency, `FAILED` or `UNDER_WAY`."""
-        return ((self._sent[index], self._latencies[index]) for index in _indices(self._sent, span))
+        """Yield (send time, latency) per request; the latency may be `FAILED` or `IN_FLIGHT`."""
+        return (
+            (self._sent[index], self._latencies[index])
+            for index in _find_index_range(self._sent, span)
+        )
 
     def latencies(self, span: Span) -> list[Duration]:
         """Return the latencies of the requests that have ended, in ascending order."""
-        return sorted(latency for _, latency in self.outcomes(span) if latency != UNDER_WAY)
+        return sorted(latency for _, latency in self.outcomes(span) if latency != IN_FLIGHT)
 
 
-def _indices(times: array[int], span: Span) -> range:
+def _find_index_range(times: array[int], span: Span) -> range:
     start, end = span
     return range(
         0 if start is None else bisect_left(times, start),

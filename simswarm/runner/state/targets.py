@@ -1,14 +1,12 @@
-"""Resolves a target of a scenario (`leader`, `random(workers)`) to the nodes it means now.
+"""Resolves a scenario's targets, such as `leader` or `random(workers)`, to the matching nodes.
 
 Nodes are returned once each, managers before workers, in the natural order of their names. The
-order appears in the trace.
+order appears in the trace. The syntax of targets is defined in `scenario/grammar/targets.py`.
 
 Invariants:
-    I1. The same view and the same state of the stream give the same nodes.
-    I2. A random target draws from the run's own stream, and nothing else draws from that.
+    I1. The same view and the same state of the random stream give the same nodes.
+    I2. Random targets draw from a dedicated random stream that nothing else uses.
     I3. Only existing nodes are returned: an unknown name gives none.
-
-Not here: how targets are written (`scenario/grammar/targets.py`).
 """
 
 from __future__ import annotations
@@ -18,12 +16,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import (
     Group,
-    Labelled,
+    LabelSelector,
     Named,
     Random,
     Running,
     Target,
-    write_target,
+    serialize_target,
 )
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.entropy import Entropy
@@ -31,38 +29,41 @@ from simswarm.swarm.base.values import label
 
 
 class Resolver:
-    """Finds the nodes of targets."""
+    """Resolves targets to node names, based on the cluster's current state."""
 
     def __init__(self, view: ClusterView, entropy: Entropy) -> None:
         self._view = view
         self._entropy = entropy
 
     def nodes(self, targets: Iterable[Target]) -> tuple[str, ...]:
-        """Return the nodes that several targets refer to; perhaps none."""
-        found: dict[str, None] = {}
+        """Return the names of the nodes that match any of the targets; the result may be empty."""
+        matches: dict[str, None] = {}
         for target in targets:
-            found.update(dict.fromkeys(self._resolve(target)))
-        return tuple(found)
+            matches.update(dict.fromkeys(self._resolve_target(target)))
+        return tuple(matches)
 
     def describe_unmatched(self, targets: Iterable[Target]) -> str:
-        """Describe the first target that matches no node, rack or switch, or fewer nodes than it
-        asks for; empty if there is none. This draws no random number."""
+        """Describe the first target that matches too few nodes, or return "" if there is none.
+
+        A rack or a switch also counts as a match. This method draws no random numbers.
+        """
         for target in targets:
             count = self._count_matches(target)
             if count < (target.count if isinstance(target, Random) else 1):
-                found = f"only {count} node{'s' * (count > 1)}" if count else "no node"
-                return f"the target '{write_target(target)}' matched {found}"
+                noun = "nodes" if count > 1 else "node"
+                matches = f"only {count} {noun}" if count else "no node"
+                return f"the target '{serialize_target(target)}' matched {matches}"
         return ""
 
     def _count_matches(self, target: Target) -> int:
         match target:
             case Random(_, among):
-                return len(self._resolve(among))
-            case Named(name) if self._view.topology.forwards(name):
+                return len(self._resolve_target(among))
+            case Named(name) if self._view.topology.can_forward(name):
                 return 1
-        return len(self._resolve(target))
+        return len(self._resolve_target(target))
 
-    def _resolve(self, target: Target) -> Sequence[str]:
+    def _resolve_target(self, target: Target) -> Sequence[str]:
         view = self._view
         managers, leader = view.members, view.truth.leader
         leader_first = sorted(managers, key=lambda name: name != leader)
@@ -86,57 +87,59 @@ class Resolver:
                 return leader_first[: (len(managers) - 1) // 2]
             case Group.MAJORITY:
                 return leader_first[::-1][: len(managers) // 2 + 1]
-            case Labelled(key, value, equal):
+            case LabelSelector(key, value, equal):
                 return [name for name in view.nodes if self._has_label(name, key, value) == equal]
             case Running(service):
-                return self._running(service)
+                return self._find_nodes_running(service)
             case Random(count, of):
-                return self._draw(count, self._resolve(of))
+                return self._draw_nodes(count, self._resolve_target(of))
 
     def _has_label(self, name: str, key: str, value: str) -> bool:
-        facts = self._view.committed.node_named(name)
+        facts = self._view.committed.find_node(name)
         return facts is not None and label(facts.node.spec.labels, key) == value
 
-    def _running(self, service: str) -> list[str]:
+    def _find_nodes_running(self, service: str) -> list[str]:
         facts = self._view.committed.services_by_name.get(service)
         ids = facts.per_node if facts is not None else {}
         running = {self._view.committed.node_name(id): None for id in ids}
         return [name for name in self._view.nodes if name in running]
 
-    def _draw(self, count: int, names: Sequence[str]) -> list[str]:
+    def _draw_nodes(self, count: int, names: Sequence[str]) -> list[str]:
         pool = list(names)
         self._entropy.shuffle(pool)
         chosen = pool[:count]
         return [name for name in names if name in chosen]
 
 
-def absent(view: ClusterView, targets: Iterable[Target]) -> list[str]:
-    """Return the names among the targets that no node, rack or switch has."""
+def find_unknown_names(view: ClusterView, targets: Iterable[Target]) -> list[str]:
+    """Return the names among the targets that match no node, rack or switch."""
     named = (target.name for target in targets if isinstance(target, Named))
-    return [name for name in named if name not in view.nodes and not view.topology.forwards(name)]
+    return [
+        name for name in named if name not in view.nodes and not view.topology.can_forward(name)
+    ]
 
 
-def named_nodes(event: Event) -> Iterator[str]:
+def find_named_nodes(event: Event) -> Iterator[str]:
     """Yield the names of nodes, racks and switches in the targets and groups of an event."""
     return (target.name for target in find_selectors(event) if isinstance(target, Named))
 
 
-def find_selectors(event: Event) -> Iterator[Named | Labelled | Running]:
+def find_selectors(event: Event) -> Iterator[Named | LabelSelector | Running]:
     """Yield the targets of an event that select nodes by a name, a label or a service."""
-    return _walk(tuple(dict(event.action).values()))
+    return _walk_targets(tuple(dict(event.action).values()))
 
 
-def _walk(value: object) -> Iterator[Named | Labelled | Running]:
+def _walk_targets(value: object) -> Iterator[Named | LabelSelector | Running]:
     match value:
-        case Named() | Labelled() | Running():
+        case Named() | LabelSelector() | Running():
             yield value
         case Random(_, among):
-            yield from _walk(among)
+            yield from _walk_targets(among)
         case tuple():
             for item in value:
-                yield from _walk(item)
+                yield from _walk_targets(item)
 
 
 def is_random(targets: Iterable[Target]) -> bool:
-    """True if any of the targets is random."""
+    """Return True if any of the targets is random."""
     return any(isinstance(target, Random) for target in targets)

@@ -1,4 +1,4 @@
-"""The view of a cluster that checkers and conditions have: committed and real state, and events."""
+"""Combines a cluster's committed state, actual state and event times into one view for checks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
-from simswarm.worlds.sim.traffic.tcp import tables_of
+from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 from simswarm.worlds.sim.world import World
 
 
@@ -27,7 +27,7 @@ class ClusterView:
     """The state of a cluster that conditions and expectations can refer to."""
 
     def __init__(self, world: World, first_managers: tuple[str, ...], monitor: Monitor) -> None:
-        """`first_managers`: the managers that form the swarm."""
+        """Create an empty view. `first_managers` are the managers that initially form the swarm."""
         self._world = world
         self._first_managers = first_managers
         self._monitor = monitor
@@ -39,23 +39,24 @@ class ClusterView:
         self.action_results = ActionResults()
         """Events and deployments without effect."""
         self.versions = DEFAULT_CLIENT
-        """The versions of the docker client that gives commands, and of the engines."""
+        """The versions of the docker client that sends commands, and of the engines."""
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
         self.applications: Mapping[str, Application] = {}
-        """By service, completed by inference."""
+        """The application model of each service, including inferred settings."""
         self.flows: Mapping[str, Flow] = {}
-        """The flows of `traffic` by name, completed by inference."""
+        """The `traffic` flows by name, including inferred settings."""
         self.starting_services: list[str] = []
-        """The services of the first deploy whose tasks have never all accepted connections."""
+        """The initially deployed services whose tasks have not yet all accepted connections."""
         self.requests = Requests()
         """The requests of `traffic`."""
         self.host_fault = ""
-        """In a live run, a disturbance by the machine it runs on, such as a stalled disk, since
-        which the swarm has not converged; else empty."""
+        """In a live run, a problem on the host machine (such as a stalled disk) after which the
+        swarm has not converged yet; otherwise "".
+        """
         self.past_host_fault = ""
-        """The last such disturbance, even if the swarm has converged since."""
+        """The most recent host problem, even if the swarm has converged since."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -73,13 +74,16 @@ class ClusterView:
         return self._monitor.committed_lost
 
     def gossip_tables(self, name: str) -> NodeNetworks | None:
-        """Return the tables of a simulated node; None if it is down, live or doesn't gossip."""
+        """Return a node's routing tables, or None if they are unavailable.
+
+        They are unavailable if the node is down, runs on real Docker, or has gossip disabled.
+        """
         host = self._world.hosts.get(name)
-        return tables_of(host) if isinstance(host, Host) else None
+        return get_routing_tables(host) if isinstance(host, Host) else None
 
     def network_copies(self, name: str) -> list[Network]:
-        """Return the swarm's networks that a node's engine has, even if they were removed since."""
-        known, facts = self.committed, self.committed.node_named(name)
+        """Return the swarm networks that exist locally on a node, including stale removed ones."""
+        known, facts = self.committed, self.committed.find_node(name)
         host = self._world.hosts.get(name)
         if isinstance(host, Host) and isinstance(host.node, Node):
             facts = known.nodes.get(host.node.node_id)  # none if it is in another swarm by now
@@ -101,85 +105,90 @@ class ClusterView:
         """Remove from `starting_services` the services that have finished starting."""
         for name in tuple(self.starting_services):
             service = self.committed.services_by_name.get(name)
-            if service is not None and self.truth.answering[name] >= max(service.desired, 1):
+            if service is not None and self.truth.serving[name] >= max(service.desired, 1):
                 self.starting_services.remove(name)
 
     def is_server(self, image: str) -> bool:
-        """True if the containers of a simulated image ever accept connections."""
-        return self._world.registry.behaviour_of(image).listen is not None
+        """Return True if the containers of a simulated image ever accept connections."""
+        return self._world.registry.get_image_behaviour(image).listen is not None
 
-    def ends_by_itself(self, service: ServiceFacts) -> bool:
-        """True if the simulated containers of a service exit with code 0 after some time."""
+    def exits_successfully(self, service: ServiceFacts) -> bool:
+        """Return True if a service's simulated containers eventually exit with code 0."""
         container = service.service.spec.task.container
         program = container.command + container.args
-        image = self._world.registry.image_of(container.image).name
-        exit = self._world.images.of_service(service.name, image, program).exit
+        image = self._world.registry.resolve_image(container.image).name
+        exit = self._world.images.get_service_behaviour(service.name, image, program).exit
         return exit is not None and exit.code == 0
 
-    def can_talk(self, a: str, b: str) -> bool:
-        """True if no partition separates two nodes."""
+    def can_communicate(self, a: str, b: str) -> bool:
+        """Return True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
 
-    def can_containers_talk(self, a: str, b: str) -> bool:
-        """True if packets of overlay networks pass both ways between two nodes."""
+    def can_containers_communicate(self, a: str, b: str) -> bool:
+        """Return True if overlay network traffic can flow in both directions between two nodes."""
         is_blocked = self._world.is_overlay_blocked
         return not is_blocked(a, b) and not is_blocked(b, a)
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The managers in the member list of the Raft group, in order of their Raft ids. A member
-        whose node has lost its disk counts until it is removed from the list."""
+        """The names of the Raft group's members, ordered by Raft id.
+
+        A member whose node has lost its disk counts until it is removed from the group.
+        """
         group = self.truth.group
         if not group:
             return self._first_managers
         return tuple(group[raft_id] for raft_id in sorted(group))
 
-    def really_running(self, service: ServiceFacts) -> int:
-        """Count the healthy containers of a service, without those that the leader can't know
-        about.
+    def count_running_containers(self, service: ServiceFacts) -> int:
+        """Count a service's healthy containers, excluding those that the leader cannot control.
 
-        Left out are containers on removed nodes, and on nodes that are down for the managers and
-        can't reach the leader. A node that is back but not yet ready counts, because it may still
-        run superfluous containers.
+        This excludes containers on removed nodes, and on nodes that are marked down and can't reach
+        the leader. A node that has reconnected but is not ready yet counts, because it may still
+        run surplus containers.
         """
         count = self.truth.healthy.get(service.name, 0)
         for name in self.committed.removed:
-            count -= self.truth.healthy_on(service.name, name)
+            count -= self.truth.count_healthy_on_node(service.name, name)
         for facts in self.committed.not_ready.values():
-            if facts.is_down and not self._reaches_leader(facts.node.name):
-                count -= self.truth.healthy_on(service.name, facts.node.name)
+            if facts.is_down and not self._can_reach_leader(facts.node.name):
+                count -= self.truth.count_healthy_on_node(service.name, facts.node.name)
         return count
 
-    def _reaches_leader(self, name: str) -> bool:
+    def _can_reach_leader(self, name: str) -> bool:
         leader = self.truth.leader
         is_member = self.truth.is_up(name) and name not in self.truth.left
         return (
             bool(leader)
             and is_member
             and name not in self.truth.failed
-            and self.can_talk(leader, name)
+            and self.can_communicate(leader, name)
         )
 
     def is_settled(self, service: ServiceFacts) -> bool:
-        """True if a service has converged, both for the managers and in the engines."""
+        """Return True if a service has converged in both the Raft store and its containers."""
         return (
             service.settled
-            and self.really_running(service) == (0 if service.is_job else service.desired)
-            and not self.committed.nodes_missing_task(service)
+            and self.count_running_containers(service) == (0 if service.is_job else service.desired)
+            and not self.committed.find_nodes_missing_task(service)
         )
 
     def is_cluster_ready(self) -> bool:
-        """True if there is a working leader, and every node that can reach it is ready. A node that
-        lost its disk joins as a new one; its old node object stays down and doesn't count."""
+        """Return True if there is a working leader and every node that can reach it is ready.
+
+        A node that lost its disk rejoins as a new node; its old object stays down and is ignored.
+        """
         known = self.committed
         return self.has_working_leader() and not any(
-            known.node_named(name := facts.node.name) is facts and self._reaches_leader(name)
+            known.find_node(name := facts.node.name) is facts and self._can_reach_leader(name)
             for facts in known.not_ready.values()
         )
 
-    def unrecoverable(self) -> str:
-        """Return the reason why nothing can bring a quorum back (too many managers' disks are lost
-        or damaged), or an empty string."""
+    def explain_unrecoverable(self) -> str:
+        """Return an explanation if too many managers' disks are lost or damaged to regain a quorum.
+
+        Return "" if the quorum is recoverable.
+        """
         members = self.members
         gone = [name for name in members if name in self.truth.damaged_disks]
         if (len(members) - len(gone)) * 2 > len(members):
@@ -187,15 +196,16 @@ class ClusterView:
         return f"not recoverable: the disks of {', '.join(gone)} are lost or damaged"
 
     def reaches_quorum(self, name: str) -> bool:
-        """True if a manager is up and can talk to a quorum."""
+        """Return True if a manager is up and can talk to a quorum."""
         members = self.members
-        up = [member for member in members if self.truth.serves(member)]
-        return name in up and sum(one == name or self.can_talk(name, one) for one in up) * 2 > len(
-            members
-        )
+        up = [member for member in members if self.truth.is_functioning_manager(member)]
+        if name not in up:
+            return False
+        reachable = sum(peer == name or self.can_communicate(name, peer) for peer in up)
+        return 2 * reachable > len(members)
 
-    def some_manager(self) -> str:
-        """Return a live manager, one with a quorum if possible."""
+    def choose_manager(self) -> str:
+        """Return a manager to send a command to, preferably one that is up and has a quorum."""
         members = self.members
         live = [name for name in members if self.truth.is_up(name)]
         with_quorum = [name for name in live if self.reaches_quorum(name)]
@@ -203,5 +213,5 @@ class ClusterView:
         return next(iter(with_quorum or sound or live or members))
 
     def has_working_leader(self) -> bool:
-        """True if a leader is up and reaches a quorum of the managers."""
+        """Return True if a leader is up and reaches a quorum of the managers."""
         return self.reaches_quorum(self.truth.leader)

@@ -1,1 +1,1 @@
-"""Reads and writes single values: durations, amounts, targets, moments, conditions."""
+"""Parsers and formatters for scenario values, such as durations, targets and conditions."""

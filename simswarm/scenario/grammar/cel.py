@@ -1,18 +1,19 @@
-"""Compiles conditions in CEL when a scenario is read, and evaluates them during the run.
+"""Compiles a scenario's conditions, written in CEL, and evaluates them during the run.
 
-A comparison with something that doesn't exist (yet) is false. CEL itself makes the whole
-expression an error, so this module evaluates `&&`, `||`, `!( )` and parentheses itself. Each
-comparison between them (a leaf) is a CEL program of its own, whose error counts as false:
+CEL is the Common Expression Language. In a condition, a comparison with a value that doesn't exist
+(yet) is false. CEL would instead fail the entire expression, so this module evaluates `&&`, `||`,
+`!( )` and parentheses itself. Each comparison between these operators (a leaf) is a separate CEL
+program, and an error in a leaf counts as false:
 
     services.web.running == 3 && !(nodes.m9.tasks == 0)
     ╰──────── leaf ─────────╯     ╰───── leaf ──────╯      m9 unknown: !(false) = true
 
 Invariants:
-    I1. Only this module knows the CEL engine.
-    I2. Evaluating is a pure function of the values at the condition's paths.
-    I3. A refused expression raises `invalid(...)` with the offset of the place in its text.
+    I1. Only this module depends on the CEL engine.
+    I2. Evaluation is a pure function of the values at the condition's paths.
+    I3. A refused expression raises `invalid(...)` with the offset of the error in its text.
 
-Not here: which names exist (`references.py`), what the tree holds (`variables.py`).
+Names are checked in `references.py`, and the variables are defined in `variables.py`.
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ from collections.abc import Callable, Mapping, Sequence
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
 
-from simswarm.scenario.grammar.celcost import MACROS, MAX_STEPS, Token, steps
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, shorten
+from simswarm.scenario.grammar.celcost import MACROS, MAX_STEPS, Token, estimate_evaluation_steps
+from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, invalid, shorten
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.model.image_names import tagged
+from simswarm.swarm.model.image_names import normalize_image_reference
 
 # `cel` imports its own command line, which takes longer to load than the rest of simswarm.
 sys.modules["cel.cli"] = ModuleType("cel.cli")
@@ -61,10 +62,10 @@ _POSITION = re.compile(r"ERROR: <input>:(\d+):(\d+): (.*)")
 
 
 class Path(Value, frozen=True):
-    """A variable that an expression names: `nodes.m1.tasks` is ("nodes", "m1", "tasks").
+    """A variable reference in an expression: `nodes.m1.tasks` is ("nodes", "m1", "tasks").
 
-    `open`: what follows is computed, so everything below may be read. `dashed` is the text up to
-    the end of `a-b-c`, where a name with dashes was written without brackets.
+    `open` is True if the rest of the path is computed, so that any value below it may be read.
+    `dashed` is the remainder (`-b-c`) of a name such as `a-b-c` that was written without brackets.
     """
 
     parts: tuple[str, ...]
@@ -73,42 +74,43 @@ class Path(Value, frozen=True):
     dashed: str = ""
 
 
-class _Leaf:
-    """One comparison (or call) of a condition."""
+class _LeafExpression:
+    """A single comparison or function call: a leaf in a condition's boolean expression tree."""
 
     def __init__(self, source: str, offset: int, paths: tuple[Path, ...]) -> None:
         self.source, self.offset, self.paths = source, offset, paths
         normalized = _normalize_images(source)
         self._program = cel.compile(normalized)
-        self._read = _paths([token for token in _tokens(normalized) if token.kind != "space"])
-        self._known: dict[str, Any] | None = None
+        self._read = _find_paths(
+            [token for token in _tokenize(normalized) if token.kind != "space"]
+        )
+        self._last_variables: dict[str, Any] | None = None
         self._result = False
 
     def evaluate(self, snapshot: Mapping[str, Any]) -> bool:
-        """Return True if it holds; False where something that it names doesn't exist."""
+        """Return True if the comparison holds; a reference to a missing value makes it False."""
         variables: dict[str, Any] = {}
         for path in self._read:
-            _copy(snapshot, variables, path)
-        if variables != self._known:
-            self._result = self._run(variables) is True
-            self._known = variables
+            _copy_value_at_path(snapshot, variables, path)
+        if variables != self._last_variables:
+            self._result = self._execute_program(variables) is True
+            self._last_variables = variables
         return self._result
 
-    def _run(self, variables: dict[str, Any]) -> object:
+    def _execute_program(self, variables: dict[str, Any]) -> object:
         try:
             return self._program.execute(variables)
         except Exception:  # the engine's errors have no common base
             return None
 
     def check(self, variables: dict[str, Any]) -> None:
-        """Refuse an expression that can't be true or false, given values of the right types, or
-        that takes too long."""
-        tokens = [token for token in _tokens(self.source) if token.kind != "space"]
-        if steps(tokens, variables) > MAX_STEPS:
+        """Raise an error if the expression is too expensive, or isn't boolean for sample values."""
+        tokens = [token for token in _tokenize(self.source) if token.kind != "space"]
+        if estimate_evaluation_steps(tokens, variables) > MAX_STEPS:
             raise invalid(
                 "E143",
-                "this can take too long: every 'all', 'exists', 'map' or 'filter' multiplies",
-                "put fewer of them into each other, or shorter lists",
+                "the condition is too expensive to evaluate: nested macros multiply the cost",
+                "nest 'all', 'exists', 'map' and 'filter' less deeply, or use shorter lists",
                 offset=self.offset,
                 length=len(self.source),
             )
@@ -117,42 +119,42 @@ class _Leaf:
         except (KeyError, ZeroDivisionError, IndexError):
             return
         except Exception as error:
-            raise self._refused(str(error)) from None
+            raise self._translate_error(str(error)) from None
         if not isinstance(result, bool):
             raise invalid(
                 "E142",
-                f"{describe(self.source)} is neither true nor false",
-                "compare it with something: … >= 1",
+                f"{describe_value(self.source)} is not a boolean expression",
+                "add a comparison, such as … >= 1",
                 offset=self.offset,
                 length=len(self.source),
             )
 
-    def _refused(self, text: str) -> Exception:
+    def _translate_error(self, text: str) -> Exception:
         if "Undefined variable or function" in text:
             name = text.split("'")[1] if "'" in text else "?"
             message, hint = f"there is no function '{name}' in CEL", ""
             place = max(self.source.find(name), 0)
             return invalid("E141", message, hint, offset=self.offset + place, length=len(name))
-        message = "the types don't fit: " + text.split(". ")[0].split(": ", 1)[-1]
-        hint = "time is in seconds (a number), names and states are texts in quotes"
+        message = "type mismatch: " + text.split(". ")[0].split(": ", 1)[-1]
+        hint = "time is in seconds (a number), names and states are quoted strings"
         return invalid("E142", message, hint, offset=self.offset, length=len(self.source))
 
 
-_Holds: TypeAlias = Callable[[Mapping[str, Any]], bool]
-"""Evaluates a part of a condition on a snapshot."""
+_Predicate: TypeAlias = Callable[[Mapping[str, Any]], bool]
+"""A function that evaluates part of a condition against a snapshot."""
 
 
 class Condition:
-    """An expression that is true or false of a snapshot of the swarm."""
+    """A boolean CEL expression that is evaluated against a snapshot of the swarm."""
 
     def __init__(self, source: str) -> None:
         self.source = source
         if len(source) > MAX_LENGTH:
-            raise invalid("E140", f"a condition of more than {MAX_LENGTH} characters")
-        _compile_whole(source)
-        tokens = [token for token in _tokens(source) if token.kind != "space"]
-        self._leaves: list[_Leaf] = []
-        self._holds = self._compile(tokens)
+            raise invalid("E140", f"a condition may have at most {MAX_LENGTH} characters")
+        _check_syntax(source)
+        tokens = [token for token in _tokenize(source) if token.kind != "space"]
+        self._leaves: list[_LeafExpression] = []
+        self._holds = self._compile_predicate(tokens)
         self.paths = tuple(path for leaf in self._leaves for path in leaf.paths)
 
     def __eq__(self, other: object) -> bool:
@@ -171,83 +173,83 @@ class Condition:
         """Return True if the condition holds.
 
         Args:
-            snapshot: The tree of `variables.py`: mappings of plain values. Only what the condition
-                names is read, so the mappings may compute their values when asked.
+            snapshot: Nested mappings with the variables of `variables.py`. Only the paths that the
+                condition references are read, so the mappings may compute their values lazily.
         """
         return self._holds(snapshot)
 
     def check(self, sample: Mapping[str, Any]) -> None:
-        """Refuse what can't be true or false: types that don't fit, unknown functions.
+        """Type-check the condition, and raise an error for type mismatches and unknown functions.
 
         Args:
-            sample: A tree with a value of the right type at every path that can exist.
+            sample: A snapshot with a value of the right type at every path that can exist.
         """
         for leaf in self._leaves:
             variables: dict[str, Any] = {}
             for path in leaf.paths:
-                _copy(sample, variables, path)
+                _copy_value_at_path(sample, variables, path)
             leaf.check(variables)
 
-    def _compile(self, tokens: Sequence[Token]) -> _Holds:
+    def _compile_predicate(self, tokens: Sequence[Token]) -> _Predicate:
         for sign, join in (("||", any), ("&&", all)):
-            parts = _split(tokens, sign)
+            parts = _split_at_operator(tokens, sign)
             if len(parts) > 1:
-                joined = [self._compile(part) for part in parts]
+                joined = [self._compile_predicate(part) for part in parts]
                 return lambda snapshot: join(holds(snapshot) for holds in joined)
-        if _is_group(tokens):
-            return self._compile(tokens[1:-1])
-        if tokens[0].text == "!" and _is_group(tokens[1:]):
-            negated = self._compile(tokens[2:-1])
+        if _is_parenthesized(tokens):
+            return self._compile_predicate(tokens[1:-1])
+        if tokens[0].text == "!" and _is_parenthesized(tokens[1:]):
+            negated = self._compile_predicate(tokens[2:-1])
             return lambda snapshot: not negated(snapshot)
         start, end = tokens[0].offset, tokens[-1].offset + len(tokens[-1].text)
-        leaf = _Leaf(self.source[start:end], start, tuple(_paths(tokens)))
+        leaf = _LeafExpression(self.source[start:end], start, tuple(_find_paths(tokens)))
         self._leaves.append(leaf)
         return leaf.evaluate
 
 
 def _normalize_images(source: str) -> str:
-    """Spell the literals that are compared with `image` or `images` as the swarm spells them."""
+    """Normalize the image name literals that a CEL expression compares with `image` or `images`."""
 
-    def respell(literal: re.Match[str]) -> str:
-        return repr(tagged(literal[0][1:-1]))
+    def normalize_literal(literal: re.Match[str]) -> str:
+        return repr(normalize_image_reference(literal[0][1:-1]))
 
-    return _IMAGE_LITERALS.sub(lambda found: re.sub(_IMAGE, respell, found[0]), source)
+    return _IMAGE_LITERALS.sub(lambda found: re.sub(_IMAGE, normalize_literal, found[0]), source)
 
 
-def _compile_whole(source: str) -> None:
+def _check_syntax(source: str) -> None:
     try:
         cel.compile(source)
     except Exception as error:
-        found = _POSITION.search(str(error))
-        if found is None:
-            raise invalid("E140", "this is no CEL expression") from None
+        position = _POSITION.search(str(error))
+        if position is None:
+            raise invalid("E140", "not a valid CEL expression") from None
         lines = source.split("\n")
-        line = min(int(found[1]), len(lines)) - 1
-        offset = sum(len(text) + 1 for text in lines[:line]) + int(found[2]) - 1
-        message = _syntax(found[3])
+        line = min(int(position[1]), len(lines)) - 1
+        offset = sum(len(text) + 1 for text in lines[:line]) + int(position[2]) - 1
+        message = _rephrase_syntax_error(position[3])
         hint = ""
         if re.search(r"(?<![=!<>])=(?!=)", source):
             hint = "equality is written =="
         elif re.search(r"\b(and|or|not)\b", source):
-            hint = "and, or, not are written &&, ||, !"
+            hint = "use &&, || and ! instead of 'and', 'or' and 'not'"
         raise invalid("E140", message, hint, offset=min(offset, len(source))) from None
 
 
-def _syntax(text: str) -> str:
+def _rephrase_syntax_error(text: str) -> str:
     """Rephrase a syntax error of the CEL parser."""
     if "<EOF>" in text.partition(" expecting ")[0]:
         return "the expression ends too early"
-    found = re.search(r"(?:input|error at:) '(.*?)'(?: expecting|$)", text)
-    return f"unexpected '{shorten(found[1])}'" if found else "this is no CEL expression"
+    unexpected = re.search(r"(?:input|error at:) '(.*?)'(?: expecting|$)", text)
+    return f"unexpected '{shorten(unexpected[1])}'" if unexpected else "not a valid CEL expression"
 
 
-def _tokens(source: str) -> list[Token]:
+def _tokenize(source: str) -> list[Token]:
     return [
-        Token(str(found.lastgroup), found[0], found.start()) for found in _TOKEN.finditer(source)
+        Token(str(match.lastgroup), match[0], match.start()) for match in _TOKEN.finditer(source)
     ]
 
 
-def _split(tokens: Sequence[Token], sign: str) -> list[Sequence[Token]]:
+def _split_at_operator(tokens: Sequence[Token], sign: str) -> list[Sequence[Token]]:
     """Split at an operator outside all brackets. An expression with `? :` is not split."""
     parts: list[Sequence[Token]] = []
     depth = start = 0
@@ -266,7 +268,7 @@ def _split(tokens: Sequence[Token], sign: str) -> list[Sequence[Token]]:
     return [*parts, tokens[start:]]
 
 
-def _is_group(tokens: Sequence[Token]) -> bool:
+def _is_parenthesized(tokens: Sequence[Token]) -> bool:
     """Return True if the first token opens a parenthesis that only the last one closes."""
     if len(tokens) < 3 or tokens[0].text != "(":
         return False
@@ -279,27 +281,27 @@ def _is_group(tokens: Sequence[Token]) -> bool:
     return False
 
 
-def _paths(tokens: Sequence[Token]) -> list[Path]:
-    """Return the variables that an expression names, except those that its macros define."""
+def _find_paths(tokens: Sequence[Token]) -> list[Path]:
+    """Return the variables that an expression references, except those bound by its macros."""
     texts = [token.text for token in tokens] + ["", "", ""]
     bound = [
         texts[index + 2]
         for index, text in enumerate(texts[: len(tokens)])
         if text in MACROS and texts[index - 1] == "." and texts[index + 1] == "("
     ]
-    found: list[Path] = []
+    paths: list[Path] = []
     dashed_to = 0
     for index, token in enumerate(tokens):
         is_start = token.kind == "name" and texts[index - 1 if index else -1] != "."
         is_name = token.text not in _KEYWORDS and texts[index + 1] != "("
         if is_start and is_name and token.text not in bound and token.offset >= dashed_to:
-            path = _path(tokens, texts, index)
-            found.append(path)
+            path = _parse_path(tokens, texts, index)
+            paths.append(path)
             dashed_to = path.offsets[-1] + len(path.parts[-1]) + len(path.dashed)
-    return found
+    return paths
 
 
-def _path(tokens: Sequence[Token], texts: list[str], index: int) -> Path:
+def _parse_path(tokens: Sequence[Token], texts: list[str], index: int) -> Path:
     parts, offsets = [tokens[index].text], [tokens[index].offset]
     is_open = False
     index += 1
@@ -313,17 +315,17 @@ def _path(tokens: Sequence[Token], texts: list[str], index: int) -> Path:
         else:
             is_open = texts[index] in ("[", ".")
             break
-        parts.append(_unquoted(tokens[step]))
+        parts.append(_unquote(tokens[step]))
         offsets.append(tokens[step].offset)
-    return Path(tuple(parts), tuple(offsets), is_open, _dashed(tokens, index))
+    return Path(tuple(parts), tuple(offsets), is_open, _read_dashed_suffix(tokens, index))
 
 
-def _unquoted(token: Token) -> str:
+def _unquote(token: Token) -> str:
     return token.text[1:-1] if token.kind == "text" else token.text
 
 
-def _dashed(tokens: Sequence[Token], index: int) -> str:
-    """Return the rest of a name after a dash: `-web` of `services.my-web.running`."""
+def _read_dashed_suffix(tokens: Sequence[Token], index: int) -> str:
+    """Return the dashed suffix of an identifier, such as `-web` in `services.my-web.running`."""
     rest = ""
     while index + 1 < len(tokens) and tokens[index].text == "-":
         follows = tokens[index + 1]
@@ -334,47 +336,53 @@ def _dashed(tokens: Sequence[Token], index: int) -> str:
     return rest
 
 
-def _copy(source: Mapping[str, Any], into: dict[str, Any], path: Path) -> None:
+def _copy_value_at_path(source: Mapping[str, Any], into: dict[str, Any], path: Path) -> None:
     """Copy only the value at a path from a snapshot."""
-    here: Any = source
+    value: Any = source
     last = len(path.parts) - 1
     for index, part in enumerate(path.parts):
-        if not isinstance(here, Mapping) or part not in here:
+        if not isinstance(value, Mapping) or part not in value:
             return
-        here = here[part]
+        value = value[part]
         if index == last:
-            into[part] = _plain(here)
+            into[part] = _to_plain_data(value)
             return
-        below = into.setdefault(part, {})
-        if not isinstance(below, dict):
+        child = into.setdefault(part, {})
+        if not isinstance(child, dict):
             return
-        into = below
+        into = child
 
 
-def _plain(value: Any) -> Any:
+def _to_plain_data(value: Any) -> Any:
     if isinstance(value, Mapping):
-        return {key: _plain(below) for key, below in value.items()}
+        return {key: _to_plain_data(below) for key, below in value.items()}
     return value
 
 
-def condition(value: object) -> Condition:
-    """Read a condition."""
+def parse_condition(value: object) -> Condition:
+    """Parse a condition from a string or a boolean."""
     if isinstance(value, Condition):
         return value
     if isinstance(value, bool):
         return Condition(str(value).lower())
     if not isinstance(value, str) or not value.strip():
         hint = "such as: services.web.running >= 3"
-        raise invalid("E140", f"a condition is an expression in CEL, not {describe(value)}", hint)
+        raise invalid(
+            "E140", f"a condition is an expression in CEL, not {describe_value(value)}", hint
+        )
     return Condition(value)
 
 
-def _write(value: Condition) -> str:
+def _serialize_condition(value: Condition) -> str:
     return value.source
 
 
 ConditionField = Annotated[
     Condition,
-    CustomSyntax(condition, _write, {"type": "string", "examples": ["services.web.running >= 3"]}),
+    CustomSyntax(
+        parse_condition,
+        _serialize_condition,
+        {"type": "string", "examples": ["services.web.running >= 3"]},
+    ),
 ]
 """A field that holds a condition."""

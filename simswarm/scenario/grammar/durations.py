@@ -1,13 +1,13 @@
-"""Reads and writes durations. Each has a unit.
+"""Parses and formats durations, which must always have a unit.
 
-    30s   1m30s   500us            one span
-    400ms..900ms                   drawn evenly between the two
-    {p50: 2s, p99: 9s}             drawn from a distribution with these quantiles
-    4m..7m                         a window of the run
+    30s   1m30s   500us            a fixed duration
+    400ms..900ms                   a uniform distribution
+    {p50: 2s, p99: 9s}             a distribution with these quantiles
+    4m..7m                         a time range of the run
 
-Values are integer nanoseconds, and distributions those of the simulator.
+Durations are integer nanoseconds, and distributions use the simulator's classes.
 
-Not here: units of anything else (`quantities.py`), moments and windows (`moments.py`).
+Other units are parsed in `quantities.py`, and points in time and windows in `moments.py`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import re
 from collections.abc import Mapping
 from typing import Annotated, Any, TypeAlias
 
-from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, invalid
+from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe_value, invalid
 from simswarm.swarm.base.time import HOUR, Duration, format_duration, parse_duration
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import Fixed as Fixed
@@ -24,16 +24,16 @@ from simswarm.worlds.sim.distributions import Quantiles as Quantiles
 from simswarm.worlds.sim.distributions import Uniform as Uniform
 
 LONGEST: Duration = 2**62
-"""About 146 years: sums of two spans still fit 64 bits."""
+"""The maximum duration, about 146 years, chosen so that the sum of two fits in 64 bits."""
 LONGEST_RUN: Duration = 365 * 24 * HOUR
-"""The most simulated time that a user can ask for."""
-NEEDS_UNIT = "a duration needs a unit, such as 500ms, 30s, 2m or 1m30s"
+"""The maximum simulated duration of a run."""
+_EXAMPLES = "500ms, 30s, 2m or 1m30s"
 PATTERN = r"^\s*(\d+(\.\d+)?(ns|us|µs|ms|s|m|h|d))+\s*$"
 _BARE = re.compile(r"\s*\d{1,9}(\.\d+)?\s*")
 
 
-def duration(value: object) -> Duration:
-    """Read one span."""
+def parse_duration_value(value: object) -> Duration:
+    """Parse a duration such as `1m30s` into nanoseconds."""
     if isinstance(value, str):
         try:
             span = parse_duration(value)
@@ -42,18 +42,21 @@ def duration(value: object) -> Duration:
         if 0 <= span <= LONGEST:
             return span
         if span > LONGEST:
-            raise invalid("E105", "a duration of more than 146 years")
-    raise invalid("E110", NEEDS_UNIT, _with_unit(value))
+            raise invalid("E105", "a duration must not exceed 146 years")
+    found = describe_value(value)
+    if hint := _suggest_unit(value):
+        raise invalid("E110", f"a duration needs a unit, such as {_EXAMPLES}; found {found}", hint)
+    raise invalid("E110", f"expected a duration such as {_EXAMPLES}, found {found}")
 
 
-def signed_duration(value: object) -> Duration:
-    """Read a span that may point back: `-200ms`."""
+def parse_signed_duration(value: object) -> Duration:
+    """Parse a duration that may be negative: `-200ms`."""
     if isinstance(value, str) and value.strip().startswith("-"):
-        return -duration(value.strip()[1:])
-    return duration(value)
+        return -parse_duration_value(value.strip()[1:])
+    return parse_duration_value(value)
 
 
-def _with_unit(value: object) -> str:
+def _suggest_unit(value: object) -> str:
     text = str(value)
     if not isinstance(value, bool) and _BARE.fullmatch(text):
         return f"did you mean '{text.strip()}s'?"
@@ -61,7 +64,7 @@ def _with_unit(value: object) -> str:
 
 
 class TimeRange(Value, frozen=True):
-    """From one time of the run to another."""
+    """An interval of simulated time, measured from the start of the run."""
 
     start: Duration
     end: Duration
@@ -70,36 +73,38 @@ class TimeRange(Value, frozen=True):
 Distribution: TypeAlias = Fixed | Uniform | Quantiles
 
 
-def distribution(value: object) -> Distribution:
-    """Read a span, a range or a pair of quantiles."""
+def parse_distribution(value: object) -> Distribution:
+    """Parse a fixed duration, a range or a pair of quantiles into a distribution."""
     if isinstance(value, Mapping):
-        return _quantiles(value)
+        return _parse_quantiles(value)
     if isinstance(value, str) and ".." in value:
-        low, high = (duration(part) for part in value.split("..", 1))
+        low, high = (parse_duration_value(part) for part in value.split("..", 1))
         if low > high:
-            raise invalid("E113", "the range ends before it begins", f"write '{swap(value)}'")
+            raise invalid(
+                "E113", "the range ends before it begins", f"write '{swap_range_bounds(value)}'"
+            )
         return Uniform(low, high)
-    return Fixed(duration(value))
+    return Fixed(parse_duration_value(value))
 
 
-def _quantiles(value: Mapping[Any, Any]) -> Uniform | Quantiles:
+def _parse_quantiles(value: Mapping[Any, Any]) -> Uniform | Quantiles:
     if set(value) != {"p50", "p99"}:
         raise invalid("E113", "a distribution is a duration, a range 2s..5s, or {p50: 2s, p99: 9s}")
-    p50, p99 = duration(value["p50"]), duration(value["p99"])
+    p50, p99 = parse_duration_value(value["p50"]), parse_duration_value(value["p99"])
     if p50 > p99:
         raise invalid("E113", "p50 can't be longer than p99")
     # a logarithmic distribution needs two different quantiles above 0
     return Quantiles(p50, p99) if 0 < p50 < p99 else Uniform(p50, p99)
 
 
-def swap(text: str) -> str:
-    """Write a range with its ends exchanged."""
+def swap_range_bounds(text: str) -> str:
+    """Return the range `A..B` as `B..A`."""
     low, high = text.split("..", 1)
     return f"{high.strip()}..{low.strip()}"
 
 
-def write_distribution(value: Distribution | str) -> str | dict[str, str]:
-    """Return the shortest text that reads back as the same value."""
+def serialize_distribution(value: Distribution | str) -> str | dict[str, str]:
+    """Return the shortest YAML value that parses back to the same distribution."""
     match value:
         case Fixed(span):
             return format_duration(span)
@@ -110,18 +115,18 @@ def write_distribution(value: Distribution | str) -> str | dict[str, str]:
     return value
 
 
-def time_range(value: object) -> TimeRange:
-    """Read `4m..7m`."""
+def parse_time_range(value: object) -> TimeRange:
+    """Parse a time range such as `4m..7m`."""
     if not isinstance(value, str) or ".." not in value:
-        raise invalid("E113", f"{describe(value)} is no range of time", "such as 4m..7m")
-    start, end = (duration(part) for part in value.split("..", 1))
+        raise invalid("E113", f"{describe_value(value)} is not a time range", "such as 4m..7m")
+    start, end = (parse_duration_value(part) for part in value.split("..", 1))
     if start >= end:
         raise invalid("E113", "the range ends before it begins")
     return TimeRange(start, end)
 
 
-def write_time_range(value: TimeRange) -> str:
-    """Write a range of time."""
+def serialize_time_range(value: TimeRange) -> str:
+    """Format a time range as `4m..7m`."""
     return f"{format_duration(value.start)}..{format_duration(value.end)}"
 
 
@@ -140,55 +145,66 @@ _DISTRIBUTION: JsonSchema = {
     ]
 }
 
-Span = Annotated[int, CustomSyntax(duration, format_duration, _TEXT)]
-"""A field that holds one span, in nanoseconds."""
-SignedSpan = Annotated[int, CustomSyntax(signed_duration, format_duration, _SIGNED)]
-"""A field that holds a span that may point back."""
-Spread = Annotated[Distribution, CustomSyntax(distribution, write_distribution, _DISTRIBUTION)]
-"""A field that holds a distribution of spans."""
+Span = Annotated[int, CustomSyntax(parse_duration_value, format_duration, _TEXT)]
+"""The field type for a duration, in nanoseconds."""
+SignedSpan = Annotated[int, CustomSyntax(parse_signed_duration, format_duration, _SIGNED)]
+"""The field type for a duration that may be negative."""
+Spread = Annotated[
+    Distribution, CustomSyntax(parse_distribution, serialize_distribution, _DISTRIBUTION)
+]
+"""The field type for a distribution of durations."""
 TimeRangeField = Annotated[
     TimeRange,
-    CustomSyntax(time_range, write_time_range, {"type": "string", "examples": ["4m..7m"]}),
+    CustomSyntax(
+        parse_time_range, serialize_time_range, {"type": "string", "examples": ["4m..7m"]}
+    ),
 ]
-"""A field that holds a range of time."""
+"""The field type for a time range."""
 
 
-class SpreadOr(CustomSyntax):
-    """Annotation of a field that holds a distribution, or a word with a meaning of its own."""
+class DistributionOrKeyword(CustomSyntax):
+    """Annotation for a field that accepts a distribution of durations or a special keyword."""
 
     def __init__(self, word: str, meaning: str) -> None:
         self._word, self._meaning = word, meaning
         schema = {"anyOf": [{"const": word, "description": meaning}, *_DISTRIBUTION["anyOf"]]}
-        super().__init__(self._read_either, write_distribution, schema)
+        super().__init__(self._parse_duration_or_keyword, serialize_distribution, schema)
 
-    def _read_either(self, value: object) -> Distribution | str:
+    def _parse_duration_or_keyword(self, value: object) -> Distribution | str:
         if isinstance(value, str) and value.strip().isalpha():
             if value.strip() == self._word:
                 return self._word
             hint = f"'{self._word}' means: {self._meaning}"
-            raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
-        return distribution(value)
+            raise invalid(
+                "E104", f"{describe_value(value)} is neither a duration nor a valid keyword", hint
+            )
+        return parse_distribution(value)
 
 
-class SpanOr(CustomSyntax):
-    """Annotation of a field that holds a span of at least `shortest`, or one of some words."""
+class DurationOrKeyword(CustomSyntax):
+    """Annotation for a field that accepts a duration of at least `shortest`, or a keyword."""
 
     def __init__(self, *words: str, shortest: Duration) -> None:
         self._words, self._shortest = words, shortest
         super().__init__(
-            self._read_either, self._write_either, {"anyOf": [{"enum": [*words]}, _TEXT]}
+            self._parse_duration_or_keyword,
+            self._format_duration_or_keyword,
+            {"anyOf": [{"enum": [*words]}, _TEXT]},
         )
 
-    def _read_either(self, value: object) -> Duration | str:
+    def _parse_duration_or_keyword(self, value: object) -> Duration | str:
         hint = f"write {', '.join(self._words)} or a duration such as 15s"
         if isinstance(value, str) and value.strip().isalpha():
             if value.strip() in self._words:
                 return value.strip()
-            raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
-        if (span := duration(value)) >= self._shortest:
+            raise invalid(
+                "E104", f"{describe_value(value)} is neither a duration nor a valid keyword", hint
+            )
+        if (span := parse_duration_value(value)) >= self._shortest:
             return span
-        message = f"{describe(value)} is out of range: at least {format_duration(self._shortest)}"
+        minimum = format_duration(self._shortest)
+        message = f"{describe_value(value)} is out of range; the minimum is {minimum}"
         raise invalid("E105", message, hint)
 
-    def _write_either(self, value: Duration | str) -> str:
+    def _format_duration_or_keyword(self, value: Duration | str) -> str:
         return value if isinstance(value, str) else format_duration(value)

@@ -1,14 +1,15 @@
-"""Base classes of the scenario format: frozen models, small syntaxes, short forms.
+"""Base classes and helpers for the pydantic models of the scenario format.
 
-A part of the file is a pydantic model that allows no unknown key. A small syntax (a duration, a
-target) is a `CustomSyntax` in an annotation: a reader, a writer and a JSON Schema.
-A `ShorthandModel` may be written as one value (`crash: leader`) instead of a mapping.
+Each section of the file is a pydantic model that forbids unknown keys. A value with its own syntax,
+such as a duration or a target, is annotated with a `CustomSyntax`: a parser, a serializer and a
+JSON Schema. A `ShorthandModel` may be written as a single value (`crash: leader`) instead of a
+mapping.
 
 Invariants:
-    I1. A validator that refuses raises `invalid(...)`: our code, our words, never pydantic's.
-    I2. What `write` makes reads back as the same value.
+    I1. Validators raise `invalid(...)`, with simswarm's error code and message, never pydantic's.
+    I2. The output of `write` parses back to the same value.
 
-Not here: the position of an error in the file (`positions.py`), its code's meaning (`codes.py`).
+Errors are located in the file by `translate.py`, and their codes are explained in `codes.py`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -32,34 +33,34 @@ JsonSchema: TypeAlias = dict[str, Any]
 
 
 def invalid(code: str, message: str, hint: str = "", **place: Any) -> PydanticCustomError:
-    """Create an error about the scenario format.
+    """Create a validation error for the scenario format.
 
     Args:
         code: One of `codes.CODES`.
-        message: What is wrong, without a full stop.
-        hint: What to do about it.
-        place: `key` names a key of the mapping at hand; `offset` and `length` a part of the text;
-            `item` the path of an element of the list.
+        message: The description of the error, without a final period.
+        hint: A suggestion for fixing the error.
+        place: The error's location: `key` for a key of the current mapping, `offset` and `length`
+            for a substring, or `item` for the path of a list element.
     """
-    # pydantic fills a template; our texts may hold braces, so they go in as a value
+    # pydantic fills a template; messages may contain braces, so they are passed as a value
     return PydanticCustomError(code, "{message}", {"message": message, "hint": hint, **place})
 
 
-def each(read: Callable[[object], T], values: Sequence[object]) -> tuple[T, ...]:
-    """Read every element of a list; a refusal points at the element."""
-    found: list[T] = []
+def parse_each(read: Callable[[object], T], values: Sequence[object]) -> tuple[T, ...]:
+    """Parse every element of a list, and attach the element's index to any error."""
+    results: list[T] = []
     for index, value in enumerate(values):
         try:
-            found.append(read(value))
+            results.append(read(value))
         except PydanticCustomError as error:
             context = dict(error.context or {})
             item = (index, *context.pop("item", ()))
             raise invalid(error.type, **context, item=item) from None
-    return tuple(found)
+    return tuple(results)
 
 
 class CustomSyntax:
-    """Annotation of a field with a syntax of its own."""
+    """Annotation for a field with its own parser, serializer and JSON Schema."""
 
     def __init__(
         self,
@@ -73,19 +74,21 @@ class CustomSyntax:
         self, source: Any, handler: GetCoreSchemaHandler
     ) -> CoreSchema:
         writer = self._write and core_schema.plain_serializer_function_ser_schema(self._write)
-        return core_schema.no_info_plain_validator_function(self._read_once, serialization=writer)
+        return core_schema.no_info_plain_validator_function(
+            self._parse_if_needed, serialization=writer
+        )
 
     def __get_pydantic_json_schema__(
         self, schema: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchema:
         return dict(self._schema)
 
-    def _read_once(self, value: object) -> Any:
+    def _parse_if_needed(self, value: object) -> Any:
         return value if isinstance(value, Value) else self._read(value)
 
 
 class OneOrMany:
-    """Annotation of a tuple that may be written as its only element."""
+    """Annotation for a tuple field that also accepts a single element instead of a list."""
 
     def __init__(self, *, may_be_empty: bool = False) -> None:
         self._may_be_empty = may_be_empty
@@ -93,18 +96,18 @@ class OneOrMany:
     def __get_pydantic_core_schema__(
         self, source: Any, handler: GetCoreSchemaHandler
     ) -> CoreSchema:
-        return core_schema.no_info_before_validator_function(self._as_list, handler(source))
+        return core_schema.no_info_before_validator_function(self._wrap_in_list, handler(source))
 
     def __get_pydantic_json_schema__(
         self, schema: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchema:
-        whole = handler(schema)
-        return {"anyOf": [whole["items"], whole]}
+        full_schema = handler(schema)
+        return {"anyOf": [full_schema["items"], full_schema]}
 
-    def _as_list(self, value: object) -> object:
+    def _wrap_in_list(self, value: object) -> object:
         if isinstance(value, list | tuple):
             if not value and not self._may_be_empty:
-                raise invalid("E103", "an empty list: at least one is needed")
+                raise invalid("E103", "expected at least one item, found an empty list")
             return value
         return [value]
 
@@ -112,11 +115,11 @@ class OneOrMany:
 Many = Annotated[tuple[T, ...], OneOrMany()]
 """`Many[X]`: one X or a list of them."""
 ManyOrNone = Annotated[tuple[T, ...], OneOrMany(may_be_empty=True)]
-"""The same where an empty list has a meaning, as the default `()` has."""
+"""Like `Many`, but an empty list is also accepted."""
 
 
 class FrozenModel(BaseModel):
-    """Base of every part of a scenario: frozen, and unknown keys are errors."""
+    """Base class of all scenario models: immutable, and unknown keys are errors."""
 
     model_config = ConfigDict(
         frozen=True,
@@ -127,44 +130,44 @@ class FrozenModel(BaseModel):
     )
 
     other_shapes: ClassVar[tuple[JsonSchema, ...]] = ()
-    """Other shapes that a validator of the part takes, for the JSON Schema."""
+    """JSON Schemas of the alternative forms that the model's validators accept."""
 
     @classmethod
-    def _shapes(cls, whole: JsonSchema) -> list[JsonSchema]:
-        return [*cls.other_shapes, whole]
+    def _list_accepted_schemas(cls, full_schema: JsonSchema) -> list[JsonSchema]:
+        return [*cls.other_shapes, full_schema]
 
     @classmethod
     def __get_pydantic_json_schema__(
         cls, schema: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchema:
         reference = handler(schema)
-        whole = handler.resolve_ref_schema(reference)
-        shapes = cls._shapes(whole)
-        return reference if shapes == [whole] else {"anyOf": shapes}
+        full_schema = handler.resolve_ref_schema(reference)
+        shapes = cls._list_accepted_schemas(full_schema)
+        return reference if shapes == [full_schema] else {"anyOf": shapes}
 
 
 class ShorthandModel(FrozenModel):
-    """A part that may be written as one value: that of the field named by `short`."""
+    """A model that may be written as a single value, which sets the field named by `short`."""
 
     short: ClassVar[str]
-    """The key the one value stands for."""
+    """The name of the field that the single-value form sets."""
 
     @model_validator(mode="before")
     @classmethod
-    def _expand(cls, data: object) -> object:
+    def _expand_shorthand(cls, data: object) -> object:
         if isinstance(data, Mapping | cls):
             return data
         return {cls.short: data}
 
     @classmethod
-    def _shapes(cls, whole: JsonSchema) -> list[JsonSchema]:
-        return [whole["properties"][cls.short], *cls.other_shapes, whole]
+    def _list_accepted_schemas(cls, full_schema: JsonSchema) -> list[JsonSchema]:
+        return [full_schema["properties"][cls.short], *cls.other_shapes, full_schema]
 
 
-def word_or(model: type[FrozenModel], *words: str) -> BeforeValidator:
-    """Return the annotation of a field that holds one of some words, or a model's keys.
+def make_keyword_or_model_validator(model: type[FrozenModel], *words: str) -> BeforeValidator:
+    """Return a validator for a field that accepts one of `words`, or a mapping for `model`.
 
-    Without it, pydantic reports one mistake once for each of the two forms.
+    With a plain union, pydantic would report each mistake twice, once for each form.
     """
 
     def read(value: object) -> object:
@@ -174,12 +177,12 @@ def word_or(model: type[FrozenModel], *words: str) -> BeforeValidator:
             return value
         keys = ", ".join(f"{key}: …" for key in model.model_fields)
         hint = did_you_mean(str(value), words) or f"one of: {', '.join(words)}, {{{keys}}}"
-        raise invalid("E104", f"{describe(value)} is not known here", hint)
+        raise invalid("E104", f"{describe_value(value)} is not a valid value here", hint)
 
     return BeforeValidator(read)
 
 
-def describe(value: object) -> str:
+def describe_value(value: object) -> str:
     """Describe a value for an error message."""
     match value:
         case None:
@@ -191,16 +194,16 @@ def describe(value: object) -> str:
         case list() | tuple():
             return "a list"
         case int() | float():
-            return shorten(text_of(value))
+            return shorten(get_source_text(value))
     return f"'{shorten(str(value))}'"
 
 
 def shorten(text: str) -> str:
-    """Shorten a text for an error message."""
+    """Collapse whitespace and truncate a string for an error message."""
     text = " ".join(text.split())
     return text if len(text) <= 40 else text[:37] + "…"
 
 
-def text_of(value: object) -> str:
-    """Return a scalar as it is written in the file: `20.10` stays `20.10`."""
+def get_source_text(value: object) -> str:
+    """Return the source text of a YAML scalar: `20.10` stays `20.10`."""
     return str(getattr(value, "text", value))

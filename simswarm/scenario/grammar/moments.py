@@ -1,13 +1,13 @@
-"""Moments and windows of a run, as expectations and triggers name them.
+"""Parses the points in time (moments) and time windows used by expectations and triggers.
 
-    after: ID [+ DURATION]       the moment an event fires, or that much later
-    during: ID                   from its firing to its undoing; without `for`, to the end
+    after: ID [+ DURATION]       the time at which an event fires, plus an optional delay
+    during: ID                   until the event is reverted; without `for`, until the end
     during: A..B                 between two moments: `good..end`, `30s..2m`, `cut + 5s..end`
     during: end                  the last instant
 
-`end` is the end of the run, `nemesis` the nemesis' window (`after: nemesis`: once it is over).
+`end` is the end of the run, and `nemesis` is the nemesis's window (`after: nemesis` is its end).
 
-Not here: when events really fire (`runner/timeline.py`).
+The actual firing times of events are determined in `runner/timeline.py`.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from __future__ import annotations
 import re
 from typing import Annotated, TypeAlias
 
-from simswarm.scenario.grammar.durations import duration
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid
+from simswarm.scenario.grammar.durations import parse_duration_value
+from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, invalid
 from simswarm.swarm.base.time import Duration, format_duration
 from simswarm.swarm.base.values import Value
 
@@ -30,68 +30,68 @@ _AFTER = re.compile(rf"({ID_PATTERN})\s*(?:\+\s*(\S.*?))?\s*")
 
 
 class At(Value, frozen=True, tag="time"):
-    """A time after the swarm is up."""
+    """A fixed time, measured from time 0 of the scenario."""
 
     at: Duration
 
 
 class AfterEvent(Value, frozen=True, tag="event"):
-    """The moment the event of this id fires, or `delay` later."""
+    """The time at which the event `id` fires, plus `delay`."""
 
     id: str
     delay: Duration = 0
 
 
 class AtEnd(Value, frozen=True, tag="end"):
-    """The last instant of the run."""
+    """A point in time that refers to the end of the run."""
 
 
 Moment: TypeAlias = At | AfterEvent | AtEnd
 
 
 class Throughout(Value, frozen=True, tag="throughout"):
-    """While the event of this id is in force."""
+    """The time window during which the event `id` is active."""
 
     id: str
 
 
 class Between(Value, frozen=True, tag="between"):
-    """From one moment to another."""
+    """The time window between two moments."""
 
     start: Moment
     end: Moment
 
 
 class Finally(Value, frozen=True, tag="finally"):
-    """At the last instant only."""
+    """A zero-length time window at the end of the run."""
 
 
 Window: TypeAlias = Throughout | Between | Finally
 
 
-def event_id(value: object) -> str:
-    """Read the id of an event."""
+def parse_event_id(value: object) -> str:
+    """Validate and return an event id."""
     if not isinstance(value, str) or not _ID.fullmatch(value):
-        hint = "an id is a word of letters, digits, - and _ that starts with a letter"
-        raise invalid("E123", f"{describe(value)} can't be an id", hint)
+        hint = "an id consists of letters, digits, - and _, and starts with a letter"
+        raise invalid("E123", f"{describe_value(value)} is not a valid id", hint)
     if value in RESERVED_IDS:
         raise invalid(
-            "E123", f"the id '{value}' is reserved", f"'{value}' has a meaning of its own"
+            "E123", f"the id '{value}' is reserved", f"'{value}' is a keyword; choose another id"
         )
     return value
 
 
-def after(value: object) -> AfterEvent:
-    """Read `ID [+ DURATION]`."""
-    found = _AFTER.fullmatch(value) if isinstance(value, str) else None
-    if found is None or found[1] == END:
-        hint = "write the id of an event, perhaps with a delay: crash + 30s"
-        raise invalid("E110", f"{describe(value)} is no moment after an event", hint)
-    return AfterEvent(found[1], duration(found[2]) if found[2] else 0)
+def parse_after_event(value: object) -> AfterEvent:
+    """Parse a moment of the form `ID [+ DURATION]`."""
+    parsed = _AFTER.fullmatch(value) if isinstance(value, str) else None
+    if parsed is None or parsed[1] == END:
+        hint = "write an event id, optionally followed by a delay: crash + 30s"
+        raise invalid("E110", f"{describe_value(value)} is not a valid event reference", hint)
+    return AfterEvent(parsed[1], parse_duration_value(parsed[2]) if parsed[2] else 0)
 
 
-def write_moment(value: Moment) -> str:
-    """Write a point in time."""
+def serialize_moment(value: Moment) -> str:
+    """Format a moment in scenario syntax."""
     match value:
         case At(at):
             return format_duration(at)
@@ -100,56 +100,69 @@ def write_moment(value: Moment) -> str:
     return END
 
 
-def moment(value: object) -> Moment:
-    """Read one end of a window, or what an expectation's `after` names."""
+def parse_moment(value: object) -> Moment:
+    """Parse a moment: a duration, `ID [+ DURATION]` or `end`."""
     text = value.strip() if isinstance(value, str) else ""
     if text == END:
         return AtEnd()
     if text[:1].isdigit():
-        return At(duration(text))
-    return after(value)
+        return At(parse_duration_value(text))
+    return parse_after_event(value)
 
 
-def window(value: object) -> Window:
-    """Read what an expectation's `during` names."""
+def parse_window(value: object) -> Window:
+    """Parse the value of an expectation's `during`."""
     if not isinstance(value, str):
-        raise invalid("E110", f"{describe(value)} is no window", "such as noise, good..end, or end")
+        raise invalid(
+            "E110",
+            f"{describe_value(value)} is not a time window",
+            "such as noise, good..end, or end",
+        )
     first, dots, last = (part.strip() for part in value.partition(".."))
     if dots:
-        return Between(moment(first), moment(last))
+        return Between(parse_moment(first), parse_moment(last))
     if first == END:
         return Finally()
     if not _ID.fullmatch(first):
-        hint = "write an event's id, or two moments with .. between: good..end"
-        raise invalid("E110", f"{describe(value)} is no window", hint)
+        hint = "write an event's id, or a start and an end separated by '..': good..end"
+        raise invalid("E110", f"{describe_value(value)} is not a time window", hint)
     return Throughout(first)
 
 
-def write_window(value: Window) -> str:
-    """Write a window."""
+def serialize_window(value: Window) -> str:
+    """Format a time window in scenario syntax."""
     match value:
         case Throughout(id):
             return id
         case Between(start, end):
-            return f"{write_moment(start)}..{write_moment(end)}"
+            return f"{serialize_moment(start)}..{serialize_moment(end)}"
     return END
 
 
 EventId = Annotated[
-    str, CustomSyntax(event_id, None, {"type": "string", "pattern": f"^{ID_PATTERN}$"})
+    str, CustomSyntax(parse_event_id, None, {"type": "string", "pattern": f"^{ID_PATTERN}$"})
 ]
-"""A field that holds the id of an event."""
+"""The field type for an event id."""
 After = Annotated[
     AfterEvent,
-    CustomSyntax(after, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]}),
+    CustomSyntax(
+        parse_after_event,
+        serialize_moment,
+        {"type": "string", "examples": ["crash", "crash + 30s"]},
+    ),
 ]
-"""A field that holds a moment after an event."""
+"""The field type for a time relative to an event."""
 MomentField = Annotated[
     Moment,
-    CustomSyntax(moment, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]}),
+    CustomSyntax(
+        parse_moment, serialize_moment, {"type": "string", "examples": ["crash", "crash + 30s"]}
+    ),
 ]
-"""A field that holds a moment."""
+"""The field type for a point in time."""
 WindowField = Annotated[
-    Window, CustomSyntax(window, write_window, {"type": "string", "examples": ["good..end", "end"]})
+    Window,
+    CustomSyntax(
+        parse_window, serialize_window, {"type": "string", "examples": ["good..end", "end"]}
+    ),
 ]
-"""A field that holds a window."""
+"""The field type for a time window."""

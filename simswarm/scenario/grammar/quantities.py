@@ -1,14 +1,14 @@
-"""Reads and writes amounts: shares, rates, memory, processors, bandwidth.
+"""Parses and formats quantities: percentages, rates, memory, CPUs and bandwidth.
 
-    5%   0.25%        a share; without `%` it is an error
+    5%   0.25%        a percentage; the `%` is required
     50/s   10/m       a rate
-    4g   512m         memory, in powers of 1024, as Compose and docker read it
-    2   0.5           processors
-    10mbit   1gbit    bandwidth, in powers of 1000, as networks are measured
+    4g   512m         memory, in powers of 1024, as in Compose and docker
+    2   0.5           CPUs
+    10mbit   1gbit    bandwidth, in powers of 1000
     1..200            seeds
 
-Values are integers: shares in millionths, processors in billionths, memory in bytes, bandwidth in
-bits a second. Source of the memory syntax: docker/go-units size.go:RAMInBytes.
+Values are integers: percentages in millionths, CPUs in billionths, memory in bytes, and bandwidth
+in bits per second. Source of the memory syntax: docker/go-units size.go:RAMInBytes.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from typing import Annotated, TypeAlias
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from simswarm.docker.values import MAX_REPLICAS
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
-from simswarm.swarm.base.numerals import scaled
+from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, get_source_text, invalid
+from simswarm.swarm.base.numerals import parse_scaled_decimal
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import Value
 
@@ -37,15 +37,15 @@ _BANDWIDTH = re.compile(r"(\d{1,16}(?:\.\d{1,6})?)\s*([kmg]?)bit(?:/s)?", re.IGN
 _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
 MAX_RATE = 10_000
-"""Requests per second; each one is simulated."""
+"""The maximum rate in requests per second; every request is simulated individually."""
 MAX_RUNS = 1_000_000
-"""The most seeds in a list, and the most runs in a sweep; each run's result is kept in memory."""
+"""The maximum number of seeds, and of runs in a sweep; each run's result is kept in memory."""
 _PER = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
 _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 
 
 class Rate(Value, frozen=True):
-    """A number of requests in each period."""
+    """A request rate: `count` requests in every period of length `per`."""
 
     count: int
     per: Duration
@@ -57,13 +57,13 @@ class Rate(Value, frozen=True):
 
 
 class Portion(Value, frozen=True):
-    """A share, where a plain number is a count."""
+    """A percentage value, for fields that accept either an absolute count or a percentage."""
 
     millionths: Millionths
 
 
 class Seeds(Value, frozen=True):
-    """Seeds, as ranges with both ends included."""
+    """A sequence of seeds, stored as inclusive ranges."""
 
     ranges: tuple[tuple[int, int], ...]
 
@@ -75,235 +75,255 @@ class Seeds(Value, frozen=True):
         return sum(last - first + 1 for first, last in self.ranges)
 
 
-def share(value: object) -> Millionths:
-    """Read a percentage into millionths."""
-    found = _SHARE.fullmatch(value.strip()) if isinstance(value, str) else None
-    if found is None:
+def parse_percentage(value: object) -> Millionths:
+    """Parse a percentage into millionths."""
+    parsed = _SHARE.fullmatch(value.strip()) if isinstance(value, str) else None
+    if parsed is None:
         hint = ""
         if isinstance(value, int | float) and not isinstance(value, bool):
-            hint = f"did you mean '{text_of(value)}%'?"
-        raise invalid("E111", "a percentage needs a %, such as 5% or 0.1%", hint)
-    millionths = scaled(found[1], WHOLE // 100)
+            hint = f"did you mean '{get_source_text(value)}%'?"
+        raise invalid("E111", "a percentage needs a % sign, such as 5% or 0.1%", hint)
+    millionths = parse_scaled_decimal(parsed[1], WHOLE // 100)
     if millionths > WHOLE:
-        raise invalid("E105", "a percentage of more than 100%")
+        raise invalid("E105", "a percentage must not exceed 100%")
     return millionths
 
 
-def write_share(millionths: Millionths) -> str:
-    """Millionths as a percentage."""
+def format_percentage(millionths: Millionths) -> str:
+    """Format a fraction in millionths as a percentage."""
     whole, rest = divmod(millionths, WHOLE // 100)
     return f"{whole}.{rest:04d}".rstrip("0").rstrip(".") + "%"
 
 
-def count_or_share(value: object) -> int | Portion:
-    """Read `5` or `0.1%`."""
+def parse_count_or_percentage(value: object) -> int | Portion:
+    """Parse a count (`5`) or a percentage (`0.1%`)."""
     if isinstance(value, float) or (isinstance(value, str) and "%" in value):
-        return Portion(share(value))
+        return Portion(parse_percentage(value))
     if isinstance(value, bool) or not isinstance(value, int):
-        message = f"expected a whole number or a percentage, found {describe(value)}"
+        message = f"expected an integer or a percentage, found {describe_value(value)}"
         raise invalid("E103", message, "such as 5 or 0.1%")
     if value < 0:
         raise invalid("E105", f"expected at least 0, found {value}")
     return value
 
 
-def write_count_or_share(value: int | Portion) -> int | str:
-    """Write a count as a number, and a share as a percentage."""
-    return write_share(value.millionths) if isinstance(value, Portion) else value
+def format_count_or_percentage(value: int | Portion) -> int | str:
+    """Format a count as an integer, and a `Portion` as a percentage."""
+    return format_percentage(value.millionths) if isinstance(value, Portion) else value
 
 
-def rate(value: object) -> Rate:
-    """Read `50/s`."""
-    found = _RATE.fullmatch(value.strip()) if isinstance(value, str) else None
-    if found is None:
+def parse_rate(value: object) -> Rate:
+    """Parse a rate such as `50/s`."""
+    parsed = _RATE.fullmatch(value.strip()) if isinstance(value, str) else None
+    if parsed is None:
         hint = f"did you mean '{value}/s'?" if isinstance(value, int) else ""
         if isinstance(value, str) and "." in value:
-            hint = "the number must be whole: write 30/m for 0.5/s"
-        raise invalid("E112", "a rate is a number per time, such as 50/s or 10/m", hint)
-    if int(found[1]) == 0:
-        raise invalid("E105", "a rate of 0 sends no requests")
-    if int(found[1]) * SECOND > MAX_RATE * _PER[found[2]]:
-        hint = "a lower rate loses the same share of requests; lower any `capacity` in proportion"
-        raise invalid("E105", f"a rate is at most {MAX_RATE}/s, found {found[0]}", hint)
-    return Rate(int(found[1]), _PER[found[2]])
+            hint = "the number must be an integer: write 30/m for 0.5/s"
+        raise invalid("E112", "a rate is a count per time unit, such as 50/s or 10/m", hint)
+    if int(parsed[1]) == 0:
+        raise invalid("E105", "a rate must be greater than 0")
+    if int(parsed[1]) * SECOND > MAX_RATE * _PER[parsed[2]]:
+        hint = "lower the rate and any `capacity` in proportion; the failure ratio stays the same"
+        raise invalid("E105", f"a rate is at most {MAX_RATE}/s, found {parsed[0]}", hint)
+    return Rate(int(parsed[1]), _PER[parsed[2]])
 
 
-def write_rate(value: Rate) -> str:
-    """Write a rate."""
+def serialize_rate(value: Rate) -> str:
+    """Format a rate as `50/s`."""
     return f"{value.count}/{next(unit for unit, per in _PER.items() if per == value.per)}"
 
 
-def memory(value: object) -> int:
-    """Read an amount of memory into bytes."""
-    found = _MEMORY.fullmatch(text_of(value).strip()) if not isinstance(value, bool) else None
-    if found is None:
+def parse_memory(value: object) -> int:
+    """Parse an amount of memory into bytes."""
+    parsed = (
+        _MEMORY.fullmatch(get_source_text(value).strip()) if not isinstance(value, bool) else None
+    )
+    if parsed is None:
         raise invalid("E114", "an amount of memory is a number with a unit, such as 512m or 4g")
-    size = scaled(found[1], 1024 ** _BINARY[(found[2] or "").lower()])
+    size = parse_scaled_decimal(parsed[1], 1024 ** _BINARY[(parsed[2] or "").lower()])
     if size > LARGEST:
-        raise invalid("E105", "more memory than any machine has")
+        raise invalid("E105", "an amount of memory must not exceed 4096p")
     return size
 
 
-def cpus(value: object) -> int:
-    """Read a number of processors into billionths."""
-    text = text_of(value).strip()
+def parse_cpus(value: object) -> int:
+    """Parse a number of CPUs into nano-CPUs."""
+    text = get_source_text(value).strip()
     if isinstance(value, bool) or not _DECIMAL.fullmatch(text):
-        raise invalid("E114", "a number of processors, such as 2 or 0.5")
-    return scaled(text, BILLION)
+        raise invalid("E114", "expected a number of CPUs, such as 2 or 0.5")
+    return parse_scaled_decimal(text, BILLION)
 
 
-def write_cpus(value: int) -> str:
-    """Billionths as a decimal number."""
+def serialize_cpus(value: int) -> str:
+    """Format nano-CPUs as a decimal number of CPUs."""
     whole, rest = divmod(value, BILLION)
     return f"{whole}.{rest:09d}".rstrip("0").rstrip(".")
 
 
-def bandwidth(value: object) -> int:
-    """Read a bandwidth into bits a second."""
-    found = _BANDWIDTH.fullmatch(value.strip()) if isinstance(value, str) else None
-    if found is None:
+def parse_bandwidth(value: object) -> int:
+    """Parse a bandwidth into bits per second."""
+    parsed = _BANDWIDTH.fullmatch(value.strip()) if isinstance(value, str) else None
+    if parsed is None:
         raise invalid("E114", "a bandwidth is a number with a unit, such as 500kbit or 10mbit")
-    bits = scaled(found[1], 1000 ** _BINARY[found[2].lower()])
+    bits = parse_scaled_decimal(parsed[1], 1000 ** _BINARY[parsed[2].lower()])
     if bits == 0:
-        raise invalid("E105", "a bandwidth of nothing", "use loss: 100%, or a partition")
+        raise invalid(
+            "E105",
+            "a bandwidth must be greater than 0",
+            "to block all traffic, use loss: 100% or a partition",
+        )
     return bits
 
 
-def write_bandwidth(bits: int) -> str:
-    """Write a bandwidth in its largest exact unit."""
+def serialize_bandwidth(bits: int) -> str:
+    """Format a bandwidth in the largest unit that represents it exactly."""
     for unit, factor in (("gbit", 10**9), ("mbit", 10**6), ("kbit", 10**3)):
         if bits % factor == 0:
             return f"{bits // factor}{unit}"
     return f"{bits}bit"
 
 
-def parts_per_million(value: object) -> int:
-    """Read a clock's drift: `50ppm` or `-20ppm`."""
+def parse_drift(value: object) -> int:
+    """Parse a clock drift: `50ppm` or `-20ppm`."""
     # at -1000000ppm a clock would stand still
-    found = re.fullmatch(r"(-\d{1,6}|\+?\d{1,7})\s*ppm", str(value).strip())
-    if found is None:
+    parsed = re.fullmatch(r"(-\d{1,6}|\+?\d{1,7})\s*ppm", str(value).strip())
+    if parsed is None:
         raise invalid("E114", "a drift is in parts per million, such as 50ppm or -20ppm")
-    return int(found[1])
+    return int(parsed[1])
 
 
-def seeds(value: object) -> Seeds:
-    """Read `1..200`, one seed, or a list of both."""
+def parse_seeds(value: object) -> Seeds:
+    """Parse a range of seeds (`1..200`), a single seed, or a list of ranges and seeds."""
     parts = value if isinstance(value, list) else [value]
-    found = tuple(_seed_range(part) for part in parts)
-    if not found or any(first > last for first, last in found):
-        raise invalid("E113", f"{describe(value)} holds no seed", "such as 1..200")
-    if (count := sum(last - first + 1 for first, last in found)) > MAX_RUNS:
+    ranges = tuple(_parse_seed_range(part) for part in parts)
+    if not ranges or any(first > last for first, last in ranges):
+        raise invalid("E113", f"{describe_value(value)} contains no seeds", "such as 1..200")
+    if (count := sum(last - first + 1 for first, last in ranges)) > MAX_RUNS:
         message = f"expected at most {MAX_RUNS:,} seeds, found {count:,}"
         raise invalid("E105", message, "split the range")
-    return Seeds(found)
+    return Seeds(ranges)
 
 
-def _seed_range(value: object) -> tuple[int, int]:
-    match = _SEEDS.fullmatch(text_of(value)) if not isinstance(value, bool) else None
+def _parse_seed_range(value: object) -> tuple[int, int]:
+    match = _SEEDS.fullmatch(get_source_text(value)) if not isinstance(value, bool) else None
     if match is None:
-        raise invalid("E113", f"{describe(value)} is no range of seeds", "such as 1..200")
+        raise invalid("E113", f"{describe_value(value)} is not a range of seeds", "such as 1..200")
     return int(match[1]), int(match[2] or match[1])
 
 
-def write_seeds(value: Seeds) -> str | list[str]:
-    """Seeds as they are written."""
+def serialize_seeds(value: Seeds) -> str | list[str]:
+    """Format seeds as a range, or as a list of ranges."""
     parts = [f"{first}..{last}" for first, last in value.ranges]
     return parts[0] if len(parts) == 1 else parts
 
 
-def _text(value: object) -> str:
+def _parse_string(value: object) -> str:
     if isinstance(value, str | int | float) and not isinstance(value, bool):
-        return text_of(value)
+        return get_source_text(value)
     hint = f'quote it: "{str(value).lower()}"' if isinstance(value, bool) else ""
-    raise invalid("E103", f"expected text, found {describe(value)}", hint)
+    raise invalid("E103", f"expected a string, found {describe_value(value)}", hint)
 
 
-def _not_empty(value: str) -> str:
+def _require_non_blank(value: str) -> str:
     if not value.strip():
-        raise invalid("E103", "expected text, found nothing")
+        raise invalid("E103", "expected a string, found nothing")
     return value
 
 
-def _whole(value: object) -> int:
+def _parse_integer(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
-        raise invalid("E103", f"expected a whole number, found {describe(value)}")
+        raise invalid("E103", f"expected an integer, found {describe_value(value)}")
     return value
 
 
-def _flag(value: object) -> bool:
+def _parse_boolean(value: object) -> bool:
     if not isinstance(value, bool):
         meant = {"on": "true", "yes": "true", "off": "false", "no": "false"}.get(str(value).lower())
         hint = f"did you mean '{meant}'?" if meant else ""
-        raise invalid("E103", f"expected true or false, found {describe(value)}", hint)
+        raise invalid("E103", f"expected true or false, found {describe_value(value)}", hint)
     return value
 
 
-def _switch(value: object) -> bool:
-    return value == "on" if value in ("on", "off") else _flag(value)
+def _parse_on_off(value: object) -> bool:
+    return value == "on" if value in ("on", "off") else _parse_boolean(value)
 
 
-def _write_drift(value: int) -> str:
+def _serialize_clock_drift(value: int) -> str:
     return f"{value}ppm"
 
 
 Share = Annotated[
     int,
-    CustomSyntax(share, write_share, {"type": "string", "pattern": r"^\s*\d+(\.\d+)?\s*%\s*$"}),
+    CustomSyntax(
+        parse_percentage,
+        format_percentage,
+        {"type": "string", "pattern": r"^\s*\d+(\.\d+)?\s*%\s*$"},
+    ),
 ]
-"""A field that holds a share, in millionths."""
+"""The field type for a percentage, in millionths."""
 CountOrShare = Annotated[
     int | Portion,
     CustomSyntax(
-        count_or_share,
-        write_count_or_share,
+        parse_count_or_percentage,
+        format_count_or_percentage,
         {"type": ["integer", "string"], "minimum": 0, "pattern": r"^\s*\d+(\.\d+)?\s*%\s*$"},
     ),
 ]
-"""A field that holds a number of things, or a share of them."""
+"""The field type for a count or a percentage."""
 RateField = Annotated[
-    Rate, CustomSyntax(rate, write_rate, {"type": "string", "pattern": r"^\s*\d+\s*/\s*[smhd]\s*$"})
+    Rate,
+    CustomSyntax(
+        parse_rate, serialize_rate, {"type": "string", "pattern": r"^\s*\d+\s*/\s*[smhd]\s*$"}
+    ),
 ]
-"""A field that holds a rate."""
+"""The field type for a request rate."""
 Memory = Annotated[
-    int, CustomSyntax(memory, None, {"type": ["string", "integer"], "examples": ["512m", "4g"]})
+    int,
+    CustomSyntax(parse_memory, None, {"type": ["string", "integer"], "examples": ["512m", "4g"]}),
 ]
-"""A field that holds memory, in bytes."""
+"""The field type for an amount of memory, in bytes."""
 Cpus = Annotated[
-    int, CustomSyntax(cpus, write_cpus, {"type": ["string", "number"], "examples": [2, 0.5]})
+    int,
+    CustomSyntax(parse_cpus, serialize_cpus, {"type": ["string", "number"], "examples": [2, 0.5]}),
 ]
-"""A field that holds processors, in billionths."""
+"""The field type for a number of CPUs, in nano-CPUs."""
 Bandwidth = Annotated[
-    int, CustomSyntax(bandwidth, write_bandwidth, {"type": "string", "examples": ["10mbit"]})
+    int,
+    CustomSyntax(parse_bandwidth, serialize_bandwidth, {"type": "string", "examples": ["10mbit"]}),
 ]
-"""A field that holds a bandwidth, in bits a second."""
+"""The field type for a bandwidth, in bits per second."""
 Drift = Annotated[
     int,
     CustomSyntax(
-        parts_per_million, _write_drift, {"type": "string", "examples": ["50ppm", "-20ppm"]}
+        parse_drift, _serialize_clock_drift, {"type": "string", "examples": ["50ppm", "-20ppm"]}
     ),
 ]
-"""A field that holds a clock's drift, in parts per million."""
+"""The field type for a clock drift, in parts per million."""
 SeedsField = Annotated[
     Seeds,
     CustomSyntax(
-        seeds, write_seeds, {"type": ["string", "integer", "array"], "examples": ["1..200"]}
+        parse_seeds,
+        serialize_seeds,
+        {"type": ["string", "integer", "array"], "examples": ["1..200"]},
     ),
 ]
-"""A field that holds seeds."""
-AnyText = Annotated[str, BeforeValidator(_text), WithJsonSchema({"type": ["string", "number"]})]
-"""Some text, perhaps empty; a number is taken as it is written."""
-Text = Annotated[AnyText, AfterValidator(_not_empty)]
-"""Some text."""
-Count = Annotated[int, BeforeValidator(_whole), Field(ge=0, le=1_000_000)]
-"""A number of things."""
-Replicas = Annotated[int, BeforeValidator(_whole), Field(ge=0, le=MAX_REPLICAS)]
-"""A number of tasks of a service."""
-Positive = Annotated[int, BeforeValidator(_whole), Field(ge=1, le=1_000_000_000)]
-"""A number of things, at least one."""
-Integer = Annotated[int, BeforeValidator(_whole), Field(ge=-(2**62), le=2**62)]
-Flag = Annotated[bool, BeforeValidator(_flag)]
-"""True or false."""
-Switch = Annotated[
-    bool, BeforeValidator(_switch), WithJsonSchema({"enum": ["on", "off", True, False]})
+"""The field type for ranges of seeds."""
+AnyText = Annotated[
+    str, BeforeValidator(_parse_string), WithJsonSchema({"type": ["string", "number"]})
 ]
-"""On or off."""
+"""The field type for a string that may be empty; a number is converted to its source text."""
+Text = Annotated[AnyText, AfterValidator(_require_non_blank)]
+"""The field type for a non-blank string."""
+Count = Annotated[int, BeforeValidator(_parse_integer), Field(ge=0, le=1_000_000)]
+"""The field type for a non-negative integer."""
+Replicas = Annotated[int, BeforeValidator(_parse_integer), Field(ge=0, le=MAX_REPLICAS)]
+"""The field type for a service's replica count."""
+Positive = Annotated[int, BeforeValidator(_parse_integer), Field(ge=1, le=1_000_000_000)]
+"""The field type for a positive integer."""
+Integer = Annotated[int, BeforeValidator(_parse_integer), Field(ge=-(2**62), le=2**62)]
+Flag = Annotated[bool, BeforeValidator(_parse_boolean)]
+"""The field type for a strict boolean."""
+Switch = Annotated[
+    bool, BeforeValidator(_parse_on_off), WithJsonSchema({"enum": ["on", "off", True, False]})
+]
+"""The field type for a boolean that also accepts `on` and `off`."""

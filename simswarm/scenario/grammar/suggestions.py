@@ -1,4 +1,4 @@
-"""Suggests the key that a user meant by an unknown key of a scenario."""
+"""Suggests corrections for unknown keys in a scenario."""
 
 from __future__ import annotations
 
@@ -33,12 +33,15 @@ SYNONYMS = {
     "at_least": ("min", "minimum"),
     "at_most": ("max", "maximum"),
 }
-"""For each key, the words that other tools use instead. Their spelling would suggest an unrelated
-key: the closest to `duration` is `drain`."""
+"""Maps each scenario key to the equivalent terms in other tools, for "did you mean" hints.
+
+Matching by spelling alone would suggest an unrelated key: the closest match for `duration` is
+`drain`.
+"""
 
 
 def suggest_key(unknown: str, valid: Collection[str]) -> str:
-    """Return a hint with the valid key of the same meaning or similar spelling; empty if none."""
+    """Return a hint naming a valid synonym or similarly spelled key, or "" if there is none."""
     for key, synonyms in SYNONYMS.items():
         if key in valid and unknown.lower() in synonyms:
             return f"did you mean '{key}'?"
@@ -46,17 +49,17 @@ def suggest_key(unknown: str, valid: Collection[str]) -> str:
 
 
 def explain_missing_choice(
-    message: str, choices: Collection[str], given: Iterable[object], valid: Collection[str]
+    message: str, choices: Collection[str], present: Iterable[object], valid: Collection[str]
 ) -> Exception:
-    """Return the error for a mapping that lacks a required key, blaming an unknown key if any.
+    """Return the error for a missing required key, pointing at an unknown key if there is one.
 
     Args:
         message: The requirement, such as `an event needs one action`.
-        choices: The keys of which the mapping must have one.
-        given: The keys that the mapping has.
-        valid: All keys that the mapping may have.
+        choices: The alternative keys, one of which is required.
+        present: The keys that the mapping contains.
+        valid: All keys that the mapping may contain.
     """
-    unknown = [key for key in map(str, given) if key not in valid and not key.startswith("x-")]
+    unknown = [key for key in map(str, present) if key not in valid and not key.startswith("x-")]
     listed = f"one of: {', '.join(choices)}"
     if not unknown:
         return invalid("E110", message, listed)

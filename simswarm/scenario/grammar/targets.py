@@ -1,17 +1,17 @@
-"""Reads targets: the nodes of a fault or of an operator's action.
+"""Parses targets, the selectors that choose the nodes for a fault or an operator action.
 
-    m1  w3                       a node by name; also a rack or a switch
+    m1  w3                       a node, rack or switch by name
     leader  followers            by role in Raft
     managers  workers  all
-    minority  majority           of the managers: fewer than, at least a quorum
+    minority  majority           managers: fewer than a quorum, or a quorum
     zone=a  labels.disk==ssd  labels.disk!=ssd
     running(web)                 nodes that run a task of the service
     random(workers)  random(2, workers)
 
-A field holds one target or a list of them. Targets mean what is true at the moment they are used;
-random ones are drawn from the run's seed.
+A field contains one target or a list of targets. Targets are resolved at the time they are used;
+random targets are drawn using the run's seed.
 
-Not here: finding the nodes (`runner/state/targets.py`).
+Targets are resolved to nodes in `runner/state/targets.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,13 @@ import re
 from enum import Enum
 from typing import Annotated, TypeAlias
 
-from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, each, invalid
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    JsonSchema,
+    describe_value,
+    invalid,
+    parse_each,
+)
 from simswarm.swarm.base.values import Value
 
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?"
@@ -32,13 +38,13 @@ _RANDOM = re.compile(r"random\((?:\s*(\d{1,6})\s*,)?(.*)\)", re.DOTALL)
 
 
 class Named(Value, frozen=True, tag="name"):
-    """The node of this name."""
+    """A target that selects a node, rack or switch by name."""
 
     name: str
 
 
 class Group(Enum):
-    """Nodes that a word names."""
+    """A target that selects a group of nodes by keyword."""
 
     LEADER = "leader"
     FOLLOWERS = "followers"
@@ -47,13 +53,13 @@ class Group(Enum):
     WORKERS = "workers"
     ALL = "all"
     MINORITY = "minority"
-    """The largest number of managers that is no quorum, the leader among them."""
+    """The largest set of managers that includes the leader but is too small for a quorum."""
     MAJORITY = "majority"
-    """The smallest quorum of managers, the leader not among them if possible."""
+    """The smallest quorum of managers, excluding the leader if possible."""
 
 
-class Labelled(Value, frozen=True, tag="label"):
-    """Nodes whose label equals the value, or doesn't. `zone=a` is the label `zone`."""
+class LabelSelector(Value, frozen=True, tag="label"):
+    """A target that selects nodes by the value of a label. `zone=a` tests the label `zone`."""
 
     key: str
     value: str
@@ -61,132 +67,150 @@ class Labelled(Value, frozen=True, tag="label"):
 
 
 class Running(Value, frozen=True, tag="running"):
-    """Nodes that run a task of the service."""
+    """A target that selects the nodes running a task of a service."""
 
     service: str
 
 
 class Random(Value, frozen=True, tag="random"):
-    """A number of nodes drawn from another target."""
+    """A target that selects `count` random nodes from another target."""
 
     count: int
     of: Target
 
 
-Target: TypeAlias = Group | Named | Labelled | Running | Random
+Target: TypeAlias = Group | Named | LabelSelector | Running | Random
 WORDS = tuple(group.value for group in Group)
 _SYNTAX = "a target is a node, leader, managers, zone=a, running(web), random(2, workers), …"
 
 
-def target(value: object) -> Target:
-    """Read one target."""
+def parse_target(value: object) -> Target:
+    """Parse a single target."""
     if not isinstance(value, str):
-        raise invalid("E130", f"{describe(value)} is no target", _SYNTAX)
+        raise invalid("E130", f"{describe_value(value)} is not a valid target", _SYNTAX)
     text = value.strip()
     if text in WORDS:
         return Group(text)
-    if found := _ZONE.fullmatch(text):
-        return Labelled("zone", found["value"], found["op"] != "!=")
-    if selector := label_selector(text.removeprefix("node.")):
+    if parsed := _ZONE.fullmatch(text):
+        return LabelSelector("zone", parsed["value"], parsed["op"] != "!=")
+    if selector := parse_label_selector(text.removeprefix("node.")):
         return selector
-    if found := _RUNNING.fullmatch(text):
-        return Running(found[1])
-    if found := _RANDOM.fullmatch(text):
-        return _random(found[1], found[2].strip())
+    if parsed := _RUNNING.fullmatch(text):
+        return Running(parsed[1])
+    if parsed := _RANDOM.fullmatch(text):
+        return _parse_random(parsed[1], parsed[2].strip())
     if _WORD.fullmatch(text):
         return Named(text)
-    raise invalid("E130", f"{describe(value)} is no target", _hint(text))
+    raise invalid("E130", f"{describe_value(value)} is not a valid target", _suggest_fix(text))
 
 
 def is_name(text: str) -> bool:
-    """True if a target with this text means the node, rack or switch of that name."""
+    """Return True if `text` parses as a node, rack or switch name, and not as a keyword."""
     return text not in WORDS and _WORD.fullmatch(text) is not None
 
 
-def label_selector(text: str) -> Labelled | None:
-    """Read `labels.KEY==VALUE` or `labels.KEY!=VALUE`; None for any other text."""
-    found = _LABEL.fullmatch(text)
-    return None if found is None else Labelled(found["key"], found["value"], found["op"] != "!=")
+def parse_label_selector(text: str) -> LabelSelector | None:
+    """Parse `labels.KEY==VALUE` or `labels.KEY!=VALUE`; return None for any other string."""
+    parsed = _LABEL.fullmatch(text)
+    return (
+        None
+        if parsed is None
+        else LabelSelector(parsed["key"], parsed["value"], parsed["op"] != "!=")
+    )
 
 
-def _random(count: str | None, of: str) -> Random:
+def _parse_random(count: str | None, of: str) -> Random:
     if of.startswith("random"):
-        raise invalid("E130", "random of random", "give one count: random(2, workers)")
+        raise invalid(
+            "E130", "random(…) can't be nested", "use a single call, such as random(2, workers)"
+        )
     if count == "0":
-        raise invalid("E130", "random of none", "leave the event out, or give a count")
-    return Random(int(count or 1), target(of))
+        raise invalid(
+            "E130",
+            "random(…) must select at least one node",
+            "use a count of at least 1, or remove the event",
+        )
+    return Random(int(count or 1), parse_target(of))
 
 
-def _hint(text: str) -> str:
+def _suggest_fix(text: str) -> str:
     if text.count("(") > text.count(")"):
-        return 'a comma ended the value: quote it, "random(2, workers)"'
+        return 'YAML split the value at a comma; quote it: "random(2, workers)"'
     if re.fullmatch(r"\d+\s+\w+", text):
         return f"did you mean 'random({', '.join(text.split())})'?"
     if " " in text:
-        return "several targets are a list: [m1, w2]"
+        return "write multiple targets as a list: [m1, w2]"
     return _SYNTAX
 
 
-def targets(value: object) -> tuple[Target, ...]:
-    """Read a target or a list of them."""
+def parse_targets(value: object) -> tuple[Target, ...]:
+    """Parse a target or a list of targets."""
     if isinstance(value, tuple):
         return value
     if not isinstance(value, list):
-        return (target(value),)
+        return (parse_target(value),)
     if not value:
-        raise invalid("E130", "an empty list is no target", _SYNTAX)
-    return each(target, value)
+        raise invalid("E130", "expected at least one target, found an empty list", _SYNTAX)
+    return parse_each(parse_target, value)
 
 
-def write_target(value: Target) -> str:
-    """Write a target."""
+def serialize_target(value: Target) -> str:
+    """Format a target in scenario syntax."""
     match value:
         case Group():
             return str(value.value)
         case Named(name):
             return name
-        case Labelled(key, wanted, equal):
+        case LabelSelector(key, wanted, equal):
             operator = "==" if equal else "!="
             return f"labels.{key}{operator}{wanted}"
         case Running(service):
             return f"running({service})"
         case Random(count, of):
-            return f"random({count}, {write_target(of)})"
+            return f"random({count}, {serialize_target(of)})"
 
 
-def write_targets(value: tuple[Target, ...]) -> str | list[str]:
-    """Targets as they are written: one alone, several as a list."""
-    return write_target(value[0]) if len(value) == 1 else [write_target(one) for one in value]
+def serialize_targets(value: tuple[Target, ...]) -> str | list[str]:
+    """Format a single target as a string, and several targets as a list."""
+    return (
+        serialize_target(value[0])
+        if len(value) == 1
+        else [serialize_target(selector) for selector in value]
+    )
 
 
-_ONE: JsonSchema = {
+_TARGET_SCHEMA: JsonSchema = {
     "type": "string",
     "examples": ["leader", "workers", "m1", "zone=a", "random(2, workers)", "running(web)"],
 }
-SCHEMA: JsonSchema = {"anyOf": [_ONE, {"type": "array", "items": _ONE, "minItems": 1}]}
+SCHEMA: JsonSchema = {
+    "anyOf": [_TARGET_SCHEMA, {"type": "array", "items": _TARGET_SCHEMA, "minItems": 1}]
+}
 
-Targets = Annotated[tuple[Target, ...], CustomSyntax(targets, write_targets, SCHEMA)]
-"""A field that holds one or more targets."""
+Targets = Annotated[tuple[Target, ...], CustomSyntax(parse_targets, serialize_targets, SCHEMA)]
+"""The field type for one or more targets."""
 
 
-def groups(value: object) -> tuple[tuple[Target, ...], ...]:
-    """Read the groups of a partition. One target, or a flat list, is one group."""
+def parse_partition_groups(value: object) -> tuple[tuple[Target, ...], ...]:
+    """Parse the groups of a partition. A single target or a flat list is one group."""
     if isinstance(value, tuple):
         return value
     if not isinstance(value, list) or not any(isinstance(item, list) for item in value):
-        return (targets(value),)
-    return each(targets, value)
+        return (parse_targets(value),)
+    return parse_each(parse_targets, value)
 
 
-def write_groups(value: tuple[tuple[Target, ...], ...]) -> list[list[str]]:
-    """Write the groups of a partition."""
-    return [[write_target(one) for one in group] for group in value]
+def serialize_partition_groups(value: tuple[tuple[Target, ...], ...]) -> list[list[str]]:
+    """Format the groups of a partition as nested lists."""
+    return [[serialize_target(selector) for selector in group] for group in value]
 
 
 Groups = Annotated[
     tuple[tuple[Target, ...], ...],
     CustomSyntax(
-        groups, write_groups, {"anyOf": [*SCHEMA["anyOf"], {"type": "array", "items": SCHEMA}]}
+        parse_partition_groups,
+        serialize_partition_groups,
+        {"anyOf": [*SCHEMA["anyOf"], {"type": "array", "items": SCHEMA}]},
     ),
 ]
-"""A field that holds the groups of a partition."""
+"""The field type for the groups of a partition."""

@@ -1,1 +1,1 @@
-"""From files to a checked scenario: shapes, references, lints; and back to a locked text."""
+"""Loads and validates scenario files, and serializes scenarios back to YAML."""

@@ -1,6 +1,6 @@
-"""Finds services whose containers every engine would refuse: warning W225.
+"""Warns about services whose containers every Docker engine would refuse (W225).
 
-It puts an example task through the checks that a run makes (`worlds/sim/machine/checks`).
+The module runs a sample task through the same checks as a run (`worlds/sim/machine/checks`).
 """
 
 from __future__ import annotations
@@ -10,111 +10,122 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from simswarm.files.problems import Problem
-from simswarm.scenario.loading.missing import known_constraints
-from simswarm.scenario.loading.node_traits import nodes_of
-from simswarm.scenario.loading.placement import setting_hint
-from simswarm.scenario.loading.stack_files import ReadStack
+from simswarm.scenario.loading.missing import parse_static_constraints
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.loading.placement import format_setting_hint
+from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.agent.container import container_config, file_path, mount_error
+from simswarm.swarm.agent.container import build_container_config, find_mount_error, get_mount_path
 from simswarm.swarm.base.engine import ContainerFile
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import node_matches
 from simswarm.swarm.model.networks import Attachment
 from simswarm.swarm.model.objects import Endpoint, Task, TaskState, TaskStatus
 from simswarm.swarm.model.specs import Global, GlobalJob, ServiceSpec, needs_ingress
-from simswarm.worlds.sim.machine.checks.daemon import CREATE, START, VERIFY, refusals
+from simswarm.worlds.sim.machine.checks.daemon import CREATE, START, VERIFY, find_refusals
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.process import CPU
 from simswarm.worlds.sim.machine.folders import Folders
 
 _ID = "x" * 25
-"""As long as Swarm's ids, which templates can put into a host name."""
+"""A dummy id with the length of a real Swarm id, for expanding host name templates."""
+_HOST_NETWORK_HINT = (
+    "a service on the `host` network can't join other networks or publish ports in ingress mode"
+)
 _HINTS: Mapping[str, str] = {
-    "host network namespace": "on the host's network, set it on the nodes",
-    "separate kernel namespace": "it applies to the whole machine: set it on the nodes",
-    "container sharing network": "beside `host`, use no network, and ports only with `mode: host`",
-    "connected to host network": "beside `host`, use no network, and ports only with `mode: host`",
-    "sethostname": "a host name has at most 64 bytes",
+    "host network namespace": "with host networking, set this sysctl on the nodes instead",
+    "separate kernel namespace": "this sysctl is machine-wide; set it on the nodes instead",
+    "container sharing network": _HOST_NETWORK_HINT,
+    "connected to host network": _HOST_NETWORK_HINT,
+    "sethostname": "a host name must not exceed 64 bytes",
     "cfs_quota_us": "the smallest limit is 0.01 CPUs",
-    "rlimit type 7: operation": "`nofile` can't be unlimited: give a number, such as 1048576",
-    "rlimit type": "the soft limit is above the hard one",
+    "rlimit type 7: operation": "`nofile` can't be unlimited; use a number, such as 1048576",
+    "rlimit type": "the soft limit must not exceed the hard limit",
     "security-opt": "credential specs are for Windows nodes",
-    "log-tag": "a tag has the container's fields, such as {{.Name}} and {{.ImageName}}",
-    "log opt": "each driver has its own options; without `driver`, it is json-file",
-    "add-host": "write an address, or host-gateway",
+    "log-tag": "a log tag can use only container fields, such as {{.Name}} and {{.ImageName}}",
+    "log opt": "check which options the log driver supports; the default driver is json-file",
+    "add-host": "an `extra_hosts` entry must map to an IP address or to host-gateway",
 }
-"""Part of an engine's error → a hint, where the error doesn't say what to do."""
+"""Hints for engine errors that don't suggest a fix, keyed by a substring of the error."""
 
 
-class Refused(NamedTuple):
-    """A setting of a service that its nodes refuse."""
+class RefusedSetting(NamedTuple):
+    """A service setting for which the Docker engine would refuse to run the container."""
 
     key: str
-    """Its key in a stack file, with dots between levels."""
+    """The setting's key in a stack file, with dots between levels."""
     message: str
     hint: str
 
 
-def container_lints(stack: ReadStack, scenario: Scenario | None) -> Iterator[Problem]:
-    """Return each setting of a stack that keeps a service from running on any of its nodes."""
+def lint_containers(stack: LoadedStack, scenario: Scenario | None) -> Iterator[Problem]:
+    """Yield a warning for each setting that prevents a service from running on any node."""
     if any(problem.is_error for problem in stack.problems):
         return  # it isn't deployed
     for spec in stack.services:
-        for key, message, hint in refused_settings(spec, scenario):
+        for key, message, hint in find_refused_settings(spec, scenario):
             path = stack.path(spec.name, *key.split("."))
             yield stack.document.problem("W225", message, path, hint, key=True)
 
 
-def refused_settings(spec: ServiceSpec, scenario: Scenario | None) -> Iterator[Refused]:
-    """Yield the first error for each key, unless a node that suits the service would run it."""
-    found: dict[str, str] = {}
-    for machine in _machines(spec, scenario):
-        errors = _errors(spec, machine)
+def find_refused_settings(spec: ServiceSpec, scenario: Scenario | None) -> Iterator[RefusedSetting]:
+    """Yield the settings that prevent a service's containers from starting on any eligible node.
+
+    Only the first error is reported for each stack file key.
+    """
+    first_errors: dict[str, str] = {}
+    for machine in _list_eligible_machines(spec, scenario):
+        errors = _find_engine_errors(spec, machine)
         if not errors:
             return
-        found = found or errors
-    for key, error in found.items():
+        first_errors = first_errors or errors
+    for key, error in first_errors.items():
         hint = next((hint for part, hint in _HINTS.items() if part in error), "")
         if "CPUs available" in error:
             cpus = -(-spec.task.limits.nano_cpus // CPU)
-            hint = setting_hint(None, f"cluster: {{node: {{cpus: {cpus}}}}}")
+            hint = format_setting_hint(None, f"cluster: {{node: {{cpus: {cpus}}}}}")
         name = f"'{spec.name}'" if spec.name else "this service"
-        yield Refused(key, f"no container of {name} can start: {error}", hint)
+        yield RefusedSetting(key, f"no container of {name} can start: {error}", hint)
 
 
-def _machines(spec: ServiceSpec, scenario: Scenario | None) -> Iterator[Machine]:
-    """Yield the machines that may run a service; without a scenario, one of any size."""
+def _list_eligible_machines(spec: ServiceSpec, scenario: Scenario | None) -> Iterator[Machine]:
+    """Yield the machines eligible for a service, or a generic machine if there is no scenario."""
     if any("windows" in constraint.lower() for constraint in spec.task.placement.constraints):
         return
     if scenario is None:
         yield Machine()
         return
-    constraints, nodes = known_constraints(scenario, spec) or (), nodes_of(scenario.cluster)
+    constraints, nodes = (
+        parse_static_constraints(scenario, spec) or (),
+        build_scheduler_nodes(scenario.cluster),
+    )
     for node in [node for node in nodes if node_matches(constraints, node)] or nodes:
         if node.description is not None:
             yield Machine(node.description, Folders.of(node.name, scenario.cluster.folders))
 
 
-def _errors(spec: ServiceSpec, machine: Machine) -> dict[str, str]:
-    """Return a machine's first error for each key of a service."""
-    if error := mount_error(spec.task.container, machine.node):
+def _find_engine_errors(spec: ServiceSpec, machine: Machine) -> dict[str, str]:
+    """Return the errors that a node's engine would report for a service, one per setting."""
+    if error := find_mount_error(spec.task.container, machine.node):
         return {"volumes": error}
     container = spec.task.container
-    paths = [(file_path("secret", one), one) for one in container.secrets]
-    paths += [(file_path("config", one), one) for one in container.configs]
-    files = tuple(ContainerFile(path, b"", one.uid, one.gid) for path, one in paths)
+    paths = [(get_mount_path("secret", secret), secret) for secret in container.secrets]
+    paths += [(get_mount_path("config", reference), reference) for reference in container.configs]
+    files = tuple(
+        ContainerFile(path, b"", reference.uid, reference.gid) for path, reference in paths
+    )
     try:
-        config = container_config(_example_task(spec), machine.node, files)
+        config = build_container_config(_build_sample_task(spec), machine.node, files)
     except InvalidSpec:
         return {}  # a wrong template is an error already, and only a run assigns cluster volumes
     errors: dict[str, str] = {}
-    for refusal in refusals((*VERIFY, *CREATE, *START), config, machine):
+    for refusal in find_refusals((*VERIFY, *CREATE, *START), config, machine):
         text = refusal.text(machine.engine)
         errors.setdefault(refusal.key, re.split("create failed: |container init: ", text)[-1])
     return errors
 
 
-def _example_task(spec: ServiceSpec) -> Task:
+def _build_sample_task(spec: ServiceSpec) -> Task:
     networks = ["ingress"] if needs_ingress(spec.endpoint) else []
     networks += [network.target for network in spec.task.networks]
     return Task(

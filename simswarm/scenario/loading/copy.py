@@ -1,4 +1,4 @@
-"""Checks that the `copy` of a scenario names its nodes and services."""
+"""Checks that a scenario's `copy` section refers only to existing nodes and services."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from simswarm.files.yamltext import Path
 from simswarm.scenario.loading.reading import Reading
 
 
-def copy_errors(reading: Reading) -> Iterator[Problem]:
-    """Yield an error for each node or service that isn't there at the start."""
+def find_copied_swarm_errors(reading: Reading) -> Iterator[Problem]:
+    """Yield an error for each node or service in `copy` that doesn't exist at the start."""
     scenario, copy = reading.scenario, reading.scenario.copy_of
     if copy is None or reading.is_incomplete:
         return
     if not scenario.cluster.formed:
-        message = "a swarm that isn't formed can't be the copy of one"
-        yield reading.document.problem("E125", message, ("copy",), "leave out formed: false")
+        message = "'copy' requires a swarm that is already formed"
+        yield reading.document.problem("E125", message, ("copy",), "remove 'formed: false'")
     known = {
         "node": [machine.name for machine in scenario.cluster.machines],
         "service": [spec.name for spec in scenario.services],
@@ -28,6 +28,6 @@ def copy_errors(reading: Reading) -> Iterator[Problem]:
         named += [("node", node, ("copy", "services", name, "tasks")) for node in nodes]
     for kind, name, path in named:
         if name not in known[kind]:
-            hint = did_you_mean(name, known[kind]) or "remove it here too"
-            place = reading.place_of(name, path)
+            hint = did_you_mean(name, known[kind]) or "remove the name from 'copy'"
+            place = reading.find_position(name, path)
             yield reading.document.problem("E105", f"there is no {kind} '{name}'", place, hint)

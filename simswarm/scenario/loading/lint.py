@@ -1,9 +1,9 @@
-"""Finds what is right by the rules but probably a mistake: warnings W201 to W225.
+"""Lints a scenario for content that is valid but probably a mistake (warnings W201 to W225).
 
-Unknown names of services and zones (W204) are no errors, because a scenario may want to show
-docker's answer to such a name.
+Unknown service and zone names (W204) are not errors, because a scenario may intend to show docker's
+response to such a name.
 
-Not here: errors (`references.py`), what can't be run yet (`supported.py`).
+Errors are reported by `references.py`, and unsupported features by `supported.py`.
 """
 
 from __future__ import annotations
@@ -15,30 +15,35 @@ from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigC
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Document, Path
-from simswarm.scenario.loading.applications import application_lints
-from simswarm.scenario.loading.containers import container_lints, refused_settings
-from simswarm.scenario.loading.externals import existing_things, needed
+from simswarm.scenario.loading.applications import lint_applications
+from simswarm.scenario.loading.containers import find_refused_settings, lint_containers
+from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.missing import (
     JOB_TIME,
-    job_settings,
-    known_constraints,
-    lacks_log_driver,
+    is_log_driver_missing,
+    list_job_duration_settings,
+    parse_static_constraints,
 )
 from simswarm.scenario.loading.names import find_used_names
-from simswarm.scenario.loading.networks import network_lints
-from simswarm.scenario.loading.node_traits import choose_traits, may_mean, nodes_of, with_traits
+from simswarm.scenario.loading.networks import lint_networks
+from simswarm.scenario.loading.node_traits import (
+    build_scheduler_nodes,
+    choose_traits,
+    copy_node_with_traits,
+    may_target_select_node,
+)
 from simswarm.scenario.loading.placement import (
-    placement_lints,
-    setting_hint,
-    unsatisfied_constraints,
+    find_unsatisfied_constraints,
+    format_setting_hint,
+    lint_placement,
 )
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.references import names_of
-from simswarm.scenario.loading.stack_files import ReadStack
-from simswarm.scenario.loading.write import flow
+from simswarm.scenario.loading.references import collect_names
+from simswarm.scenario.loading.stack_files import LoadedStack
+from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.model.event import select_verbs
-from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.event import filter_action_keys
+from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
@@ -54,59 +59,59 @@ from simswarm.swarm.model.specs import (
     Replicated,
     ServiceSpec,
 )
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 
-NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
-ON_SWITCHES = select_verbs(lambda action: "switches" in action.involves)
+NO_EFFECT = "networks and ports have no effect without `traffic`: no requests are simulated"
+ON_SWITCHES = filter_action_keys(lambda action: "switches" in action.involves)
 
 
-def lint(reading: Reading) -> Iterator[Problem]:
-    """Return everything doubtful about a scenario."""
+def lint_scenario(reading: Reading) -> Iterator[Problem]:
+    """Yield all lint warnings for a scenario."""
     scenario, problem = reading.scenario, reading.document.problem
-    yield from _cluster_and_times(reading)
-    yield from _unknown_names(reading)
-    yield from _unused_images(reading)
-    yield from network_lints(reading, names_of(scenario).nodes)
-    yield from application_lints(reading)
-    yield from placement_lints(reading)
-    yield from _endless_jobs(reading)
-    nodes = nodes_of(scenario.cluster)
+    yield from _lint_cluster_and_times(reading)
+    yield from _lint_unknown_names(reading)
+    yield from _lint_unused_images(reading)
+    yield from lint_networks(reading, collect_names(scenario).nodes)
+    yield from lint_applications(reading)
+    yield from lint_placement(reading)
+    yield from _lint_endless_jobs(reading)
+    nodes = build_scheduler_nodes(scenario.cluster)
     for stack in reading.stacks:
-        yield from service_lints(stack)
-        yield from container_lints(stack, scenario)
+        yield from lint_services(stack)
+        yield from lint_containers(stack, scenario)
         for key, secret in stack.config.secrets:
             path = (*stack.base, "secrets", key, "driver")
-            yield from _secret_driver(scenario, secret.driver, stack.document, path)
+            yield from _lint_secret_driver(scenario, secret.driver, stack.document, path)
         for spec in stack.services:
             path = stack.path(spec.name, "logging", "driver")
-            yield from _log_driver(scenario, spec, stack.document, path)
+            yield from _lint_log_driver(scenario, spec, stack.document, path)
             health, engine = spec.task.container.health, scenario.cluster.engine
-            if health and health.start_interval and not rules_of(engine).start_interval:
+            if health and health.start_interval and not get_version_rules(engine).start_interval:
                 path = stack.path(spec.name, "healthcheck", "start_interval")
                 message = f"Docker Engine {engine} ignores 'start_interval'"
-                hint = "it needs 25 or later: cluster.engine"
+                hint = "'start_interval' needs Docker Engine 25 or later; set cluster.engine"
                 yield stack.document.problem("W209", message, path, hint, key=True)
     for index, event in enumerate(scenario.events):
-        yield from _event(reading, event, ("events", index, event.verb), nodes)
+        yield from _lint_event(reading, event, ("events", index, event.verb), nodes)
     if NO_EFFECT in scenario.warnings:
         where: Path = ("stack",) if reading.value(("stack",)) is not reading.data else ("events",)
         yield problem("W220", NO_EFFECT, where, key=True)
     for warning, name in scenario.origin.file_warnings.items():
-        yield problem("W214", warning, reading.place_of(name, ()))
-    yield from external_lints(reading.stacks, scenario)
+        yield problem("W214", warning, reading.find_position(name, ()))
+    yield from lint_external_resources(reading.stacks, scenario)
 
 
 # ── the cluster, and times ───────────────────────────────────────────────────────────────────
 
 
-def _cluster_and_times(reading: Reading) -> Iterator[Problem]:
+def _lint_cluster_and_times(reading: Reading) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     raft, managers, until = scenario.cluster.raft, scenario.cluster.managers, scenario.until
     shortest = raft.election_tick * raft.tick
     for index, expectation in enumerate(scenario.expect):
         elected = expectation.leader_elected
         if elected is not None and elected.within is not None and elected.within < shortest:
-            message = f"no election ends within {format_duration(elected.within)}"
+            message = f"no election can finish within {format_duration(elected.within)}"
             hint = (
                 f"followers wait {format_duration(shortest)} to {format_duration(2 * shortest)}; "
                 f"try within: {format_duration(5 * shortest // 2)}"
@@ -123,15 +128,15 @@ def _cluster_and_times(reading: Reading) -> Iterator[Problem]:
             message = f"the run ends at {format_duration(until)}, before this event"
             yield problem("W203", message, ("events", index, "at"))
     if scenario.nemesis is not None and scenario.nemesis.between.end > until:
-        message = f"the run ends at {format_duration(until)}, before the nemesis does"
+        message = f"the run ends at {format_duration(until)}, before the nemesis window ends"
         yield problem("W203", message, ("nemesis", "between"))
 
 
 # ── names of nodes, services and zones ───────────────────────────────────────────────────────
 
 
-def _unknown_names(reading: Reading) -> Iterator[Problem]:
-    scenario, names = reading.scenario, names_of(reading.scenario)
+def _lint_unknown_names(reading: Reading) -> Iterator[Problem]:
+    scenario, names = reading.scenario, collect_names(reading.scenario)
     switches = scenario.cluster.physical_network.switches
     known = {
         "node argument": (*names.nodes, *scenario.cluster.nodes_by_hostname),
@@ -141,34 +146,34 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
         known["service"] = names.services
     for kind, name, path in find_used_names(scenario):
         if kind == "target" and name in switches and path[-1] not in ON_SWITCHES:
-            message = f"the switch '{name}' is no node"
-            hint = f"a switch takes {', '.join(ON_SWITCHES)}"
+            message = f"the switch '{name}' is not a node"
+            hint = f"a switch can be the target of {', '.join(ON_SWITCHES)}"
         elif kind in known and name not in known[kind]:
             noun = kind.removesuffix(" argument")
             message = f"there is no {noun} '{name}'"
-            hint = did_you_mean(name, known[kind]) or names.hint_for(noun)
+            hint = did_you_mean(name, known[kind]) or names.format_known_names(noun)
         else:
             continue
-        yield reading.document.problem("W204", message, reading.place_of(name, path), hint)
+        yield reading.document.problem("W204", message, reading.find_position(name, path), hint)
 
 
-def _unused_images(reading: Reading) -> Iterator[Problem]:
+def _lint_unused_images(reading: Reading) -> Iterator[Problem]:
     if not reading.is_incomplete:
-        for name, path, hint in unused_images(reading.scenario):
+        for name, path, hint in find_unused_images(reading.scenario):
             message = f"no service runs the image '{name}'"
             yield reading.document.problem("W222", message, path, hint, key=True)
 
 
-def unused_image_notes(scenario: Scenario) -> dict[str, str]:
-    """Return a sentence for each image that is described but that no service runs, by its name."""
+def format_unused_image_warnings(scenario: Scenario) -> dict[str, str]:
+    """Return a warning, keyed by image name, for each configured image that no service runs."""
     return {
         image: f"no service runs the image '{image}', so its entry has no effect: {hint}"
-        for image, _, hint in unused_images(scenario)
+        for image, _, hint in find_unused_images(scenario)
     }
 
 
 def list_service_images(scenario: Scenario) -> list[str]:
-    """Return the images that a scenario's stacks and events give to services."""
+    """Return all images used by a scenario's services, initially or after an event."""
     used = [spec.task.container.image for spec in scenario.services]
     for event in scenario.events:
         match event.action:
@@ -183,15 +188,17 @@ def list_service_images(scenario: Scenario) -> list[str]:
     return used
 
 
-def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
-    """Yield each entry of `images`, or of an `image` or `push` event, that no service runs, at the
-    start or later: its name, its place and a hint."""
+def find_unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
+    """Yield the name, path and a hint for each configured image that no service ever runs.
+
+    Images are configured under `images`, and by `image` and `push` events.
+    """
     actions_in_file = [event.action for event in scenario.events]
     has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
     if has_requests or scenario.x_services or not scenario.services:
         return  # not all images are known
     used = list_service_images(scenario)
-    known = {plain_name(image) for image in used}
+    known = {shorten_image_name(image) for image in used}
     entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
     for index, action in enumerate(actions_in_file):
         if isinstance(action, actions.ChangeImages | actions.Push):
@@ -200,7 +207,7 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     for name, path in entries:
         # an entry with a digest applies only to services that name this digest
         is_named = any(is_same_image(name, image) for image in used)
-        if not (is_named if "@" in name else plain_name(name) in known):
+        if not (is_named if "@" in name else shorten_image_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
             yield name, path, hint
 
@@ -208,41 +215,41 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
 # ── services ─────────────────────────────────────────────────────────────────────────────────
 
 
-def service_lints(stack: ReadStack) -> Iterator[Problem]:
-    """Return what is doubtful about services whatever swarm they run on."""
+def lint_services(stack: LoadedStack) -> Iterator[Problem]:
+    """Yield the warnings about a stack's services that don't depend on the cluster."""
     for spec in stack.services:
         update, image = spec.update, spec.task.container.image
         if update and update.failure_action == FailureAction.ROLLBACK and update.monitor is None:
             path = stack.path(spec.name, "deploy", "update_config", "failure_action")
-            message = f"'{spec.name}' rolls back, but new tasks are watched for 5s only"
-            hint = "say how long to watch them: monitor: 30s"
+            message = f"'{spec.name}' rolls back, but new tasks are monitored for only 5s"
+            hint = "set a longer period, such as monitor: 30s"
             yield stack.document.problem("W208", message, path, hint)
         tag = image.rpartition("/")[2].partition(":")[2]
         is_valid = not image.endswith(":")  # else the swarm refuses it
         if is_valid and "@" not in image and tag in ("", "latest"):
             what = "is not pinned to a version" if tag else "has no tag: 'latest' is used"
-            hint = "a later deploy may restart it with another image: name a version"
+            hint = "pin a version, or a later deploy may restart the service with another image"
             path = stack.path(spec.name, "image")
             yield stack.document.problem("W211", f"'{image}' {what}", path, hint)
 
 
-def _endless_jobs(reading: Reading) -> Iterator[Problem]:
+def _lint_endless_jobs(reading: Reading) -> Iterator[Problem]:
     if reading.scenario.cluster.commands:
         return  # their commands may end them
     for stack in reading.stacks:
         for spec in stack.services:
-            if any(job_settings(reading.scenario, [spec])):
-                message = f"the job '{spec.name}' never ends: nothing says how long it takes"
-                images = flow({spec.task.container.image: {"job": JOB_TIME}})
-                hint = setting_hint(reading.scenario, f"images: {images}")
+            if any(list_job_duration_settings(reading.scenario, [spec])):
+                message = f"the job '{spec.name}' never ends: its duration is not specified"
+                images = format_flow_style({spec.task.container.image: {"job": JOB_TIME}})
+                hint = format_setting_hint(reading.scenario, f"images: {images}")
                 path = stack.path(spec.name, "deploy", "mode")
                 yield stack.document.problem("W219", message, path, hint)
 
 
-# ── what events do to services ───────────────────────────────────────────────────────────────
+# ── events that affect services ──────────────────────────────────────────────────────────────
 
 
-def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Iterator[Problem]:
+def _lint_event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Iterator[Problem]:
     updated, drained = "", list[Node]()
     match event.action:
         case actions.Update(service=name) as update if update.image is not None or update.force:
@@ -250,40 +257,49 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
         case actions.Docker(unreadable=str(reason)):
             hint = "paths are relative to the scenario file"
             if reason.startswith(f"open {STDIN}:"):
-                hint = "a scenario has no standard input: name a file"
+                hint = "scenarios can't read standard input; pass a file path instead of '-'"
             yield reading.document.problem("W215", reason, path, hint)
         case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
-            yield from _new_service(reading, spec, path)
+            yield from _lint_new_service(reading, spec, path)
         case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(driver=driver))):
-            yield from _secret_driver(reading.scenario, driver, reading.document, path)
+            yield from _lint_secret_driver(reading.scenario, driver, reading.document, path)
         case actions.Docker(parsed=(_, UpdateCommand(service=name, change=change))):
             is_new = "task.container.image" in change.settings or change.force
             updated = name if is_new else ""
         case actions.Docker(parsed=(_, NodeUpdateCommand(node=name, change=settings))):
             drains = settings.availability == Availability.DRAIN
             drained = [node for node in nodes if drains and node.name == name]
-        case actions.Drain(target=wanted) | actions.Patch(target=wanted):
-            drained = [node for node in nodes if any(may_mean(one, node) for one in wanted)]
+        case actions.Drain(target=selectors) | actions.Patch(target=selectors):
+            drained = [
+                node
+                for node in nodes
+                if any(may_target_select_node(target, node) for target in selectors)
+            ]
     for stack in reading.stacks:
         for spec in stack.services:
             if updated and spec.name == updated and spec.task.container.health is None:
                 message = f"'{updated}' has no healthcheck: an update can lose requests"
-                hint = f"add one in {stack.document.file}"
+                hint = f"add a healthcheck in {stack.document.file}"
                 yield reading.document.problem("W207", message, path, hint)
-    alone = [
+    single_replicas = [
         f"'{spec.name}'"
         for spec in reading.scenario.services
         if drained and isinstance(spec.mode, Replicated) and spec.mode.replicas == 1
         if _may_run_on(reading.scenario, spec, drained)
     ]
-    if alone:
-        message = f"draining stops the only task of {', '.join(alone)} before a new one starts"
-        hint = "two replicas on different nodes stay up"
+    if single_replicas:
+        message = (
+            f"draining stops the only task of {', '.join(single_replicas)} before a new one starts"
+        )
+        hint = "run two replicas on different nodes to avoid downtime"
         yield reading.document.problem("W210", message, path, hint)
 
 
-def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Problem]:
-    """Check a `service create` line. A refusal is a warning, because a scenario may show one."""
+def _lint_new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Problem]:
+    """Lint a `docker service create` command in an event.
+
+    An invalid service causes only a warning, because the scenario may be testing the failure.
+    """
     problem, container = reading.document.problem, spec.task.container
     secrets, configs = (
         tuple(replace(reference, id=reference.name) for reference in references)
@@ -295,66 +311,69 @@ def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Pr
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
     else:
-        for _, message, hint in refused_settings(spec, reading.scenario):
+        for _, message, hint in find_refused_settings(spec, reading.scenario):
             yield problem("W225", message, path, hint)
-    yield from _log_driver(reading.scenario, spec, reading.document, path)
-    for text, hint in unsatisfied_constraints(reading.scenario, spec):
+    yield from _lint_log_driver(reading.scenario, spec, reading.document, path)
+    for text, hint in find_unsatisfied_constraints(reading.scenario, spec):
         yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
 
 
-def _secret_driver(
+def _lint_secret_driver(
     scenario: Scenario, driver: str, document: Document, path: Path
 ) -> Iterator[Problem]:
     if driver and driver not in scenario.cluster.secret_drivers:
-        hint = f"in the scenario: cluster: {{secret_drivers: {{{driver}: {{}}}}}}"
+        hint = f"add to the scenario: cluster: {{secret_drivers: {{{driver}: {{}}}}}}"
         yield document.problem("W215", f'plugin "{driver}" not found', path, hint)
 
 
-def _log_driver(
+def _lint_log_driver(
     scenario: Scenario, spec: ServiceSpec, document: Document, path: Path
 ) -> Iterator[Problem]:
     driver = spec.task.log_driver
     known = [name for kind, name in scenario.cluster.plugins if kind == "Log"]
-    if lacks_log_driver(scenario, driver):
+    if is_log_driver_missing(scenario, driver):
         message = f"no node has the log driver '{driver}' of '{spec.name}'"
-        hint = f"in the scenario: cluster: {{log_drivers: ['{driver}']}}"
+        hint = f"add to the scenario: cluster: {{log_drivers: ['{driver}']}}"
         yield document.problem("W205", message, path, did_you_mean(driver, known) or hint)
 
 
 def _may_run_on(scenario: Scenario, spec: ServiceSpec, nodes: list[Node]) -> bool:
-    constraints = known_constraints(scenario, spec)
+    constraints = parse_static_constraints(scenario, spec)
     return constraints is None or any(node_matches(constraints, node) for node in nodes)
 
 
-# ── what a stack expects to be there already ─────────────────────────────────────────────────
+# ── external resources ───────────────────────────────────────────────────────────────────────
 
 
-def external_lints(stacks: Iterable[ReadStack], scenario: Scenario | None) -> Iterator[Problem]:
-    """Return each external thing that nothing in the scenario creates, however many services use
-    it."""
-    there = existing_things(scenario)
+def lint_external_resources(
+    stacks: Iterable[LoadedStack], scenario: Scenario | None
+) -> Iterator[Problem]:
+    """Yield one warning for each external resource that the scenario doesn't provide."""
+    available = list_available_resources(scenario)
     for stack in stacks:
-        for (kind, name), key in needed(stack.config):
-            if (kind, name) not in there:
-                there.add((kind, name))
-                message = f"the {kind} '{name}' is external, and nothing creates it"
+        for (kind, name), key in list_required_resources(stack.config):
+            if (kind, name) not in available:
+                available.add((kind, name))
+                message = f"the {kind} '{name}' is external, but the scenario never creates it"
                 value = f"[{name}]"
                 if kind == "volume":  # docker doesn't refuse the stack
                     message = f"no node has the external volume '{name}': it will be empty"
-                    value = f"{{{name}: {_node_of_volume(scenario, stack, name)}}}"
-                hint = setting_hint(scenario, f"cluster: {{existing: {{{kind}s: {value}}}}}")
+                    value = f"{{{name}: {_suggest_volume_node(scenario, stack, name)}}}"
+                hint = format_setting_hint(scenario, f"cluster: {{existing: {{{kind}s: {value}}}}}")
                 path = (*stack.base, f"{kind}s", key)
                 yield stack.document.problem("W213", message, path, hint, key=True)
 
 
-def _node_of_volume(scenario: Scenario | None, stack: ReadStack, volume: str) -> str:
+def _suggest_volume_node(scenario: Scenario | None, stack: LoadedStack, volume: str) -> str:
     """Return a node on which the services that mount a volume may run, a worker if possible."""
     if scenario is None:
         return "w1"
-    nodes = sorted(nodes_of(scenario.cluster), key=lambda node: node.role is NodeRole.MANAGER)
-    known = [spec for spec in stack.services if known_constraints(scenario, spec)]
+    nodes = sorted(
+        build_scheduler_nodes(scenario.cluster), key=lambda node: node.role is NodeRole.MANAGER
+    )
+    known = [spec for spec in stack.services if parse_static_constraints(scenario, spec)]
     traits = choose_traits(scenario.cluster, known, spread=1)
-    nodes = [with_traits(node, traits.get(node.name, ())) for node in nodes]
+    nodes = [copy_node_with_traits(node, traits.get(node.name, ())) for node in nodes]
     for spec in known:
         if any(mount.source == volume for mount in spec.task.container.mounts):
             nodes = [node for node in nodes if _may_run_on(scenario, spec, [node])] or nodes

@@ -1,12 +1,12 @@
-"""Reads a scenario file into a `Scenario`, or reports all its errors.
+"""Loads a scenario file into a `Scenario`, or reports all its errors.
 
     YAML ─> settings ─> stacks ─> models ─> references     errors E…
                                        └──> lints          warnings W…
 
-Each stage reports everything it finds; a later stage runs only on what the earlier one
-understood. Warnings never keep a scenario from running.
+Each stage reports all the problems it finds; a later stage runs only on the parts that passed the
+earlier stages. Warnings never prevent a scenario from running.
 
-Invariant: whatever the input, the outcome is a `Scenario` or `ScenarioErrors`, nothing else.
+Invariant: for any input, the loader returns a `Scenario` or raises `ScenarioErrors`.
 """
 
 from __future__ import annotations
@@ -26,32 +26,55 @@ from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import (
     Problem,
     ScenarioErrors,
-    sorted_problems,
-    without_repeated_warnings,
+    merge_repeated_warnings,
+    sort_problems,
 )
 from simswarm.files.yamltext import Document, Path
-from simswarm.scenario.grammar.moments import event_id
-from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.assume import assume, with_capacity, without_assumed
-from simswarm.scenario.loading.containers import container_lints
-from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
-from simswarm.scenario.loading.missing import missing_settings
+from simswarm.scenario.grammar.moments import parse_event_id
+from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.loading.assume import (
+    apply_assumed_settings,
+    scale_cluster_to_fit_stacks,
+    without_assumed_settings,
+)
+from simswarm.scenario.loading.containers import lint_containers
+from simswarm.scenario.loading.lint import (
+    NO_EFFECT,
+    lint_external_resources,
+    lint_scenario,
+    lint_services,
+)
+from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.loading.names import resolve_hostnames
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.references import find_unknown_nodes, reference_problems
-from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_variables
+from simswarm.scenario.loading.references import find_reference_errors, find_unknown_nodes
+from simswarm.scenario.loading.stack_files import Source, find_stack_variable_uses, read_stack
 from simswarm.scenario.loading.stacks import StackReader
-from simswarm.scenario.loading.supported import unsupported
-from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
+from simswarm.scenario.loading.supported import find_unsupported_features
+from simswarm.scenario.loading.variables import (
+    exclude_unused_variables,
+    find_used_variables,
+    read_variables,
+)
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.cluster import client_choice
+from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.environment import is_secret
-from simswarm.scenario.model.event import select_verbs
+from simswarm.scenario.model.event import filter_action_keys
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.confinement import Confinement
-from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text, withhold_foreign_text
-from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
+from simswarm.scenario.text.files import (
+    NamedFiles,
+    UnreadableFileError,
+    read_text,
+    redact_unrecognized_file_errors,
+)
+from simswarm.scenario.text.settings import (
+    FlagValue,
+    SettingPathError,
+    set_value_at_path,
+    split_path,
+)
 from simswarm.scenario.text.translate import Translator
 
 Settings = Mapping[str, Any]
@@ -67,10 +90,11 @@ _KNOWN_EXTENSIONS = (
     "x-commands",
     "x-hunt",
     "x-digest",
-    "x-engine",
+    "x-model-version",
 )
-"""All other `x-` keys are the author's notes, and are ignored."""
-_VERBS_THAT_ADD_NAMES = select_verbs(lambda action: "names" in action.involves)
+"""The `x-` keys that simswarm interprets. Other `x-` keys are the author's notes, and are ignored.
+"""
+_VERBS_THAT_ADD_NAMES = filter_action_keys(lambda action: "names" in action.involves)
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
     "events": {"at": "0s", "note": "an event with an error"},
     "expect": {"at_end": "true"},
@@ -78,19 +102,19 @@ _PLACEHOLDERS: dict[str, dict[str, Any]] = {
 
 
 def load_locked(text: str) -> Scenario:
-    """Read the text of a locked scenario. It needs no other file, and is given none.
+    """Load a locked scenario (a self-contained file with all stacks inlined) from YAML text.
 
     Raises:
-        ScenarioErrors: it is wrong, names a file, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, refers to a file, or uses an unsupported feature.
     """
     return require_valid(*_Loader(Document(text, LOCKED), NamedFiles(None)).run({})).scenario
 
 
 def load_data(data: dict[str, Any]) -> Scenario:
-    """Read a scenario from plain data. It has no file, and can't refer to other files.
+    """Load a scenario from a dictionary. The scenario can't refer to files.
 
     Raises:
-        ScenarioErrors: it is wrong, names a file, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, refers to a file, or uses an unsupported feature.
     """
     document = Document("", "scenario")
     document.data = data
@@ -100,143 +124,172 @@ def load_data(data: dict[str, Any]) -> Scenario:
 def load_scenario(
     source: str | FilePath, set: Settings | None = None, *, runnable: bool = False
 ) -> Scenario:
-    """Read a scenario.
+    """Load and validate a scenario, together with the stack files that it refers to.
 
     Args:
-        source: The path of a file, or a text of more than one line.
-        set: Values to put in place of the file's, by path (`cluster.managers`).
-        runnable: Also refuse valid features that can't be run yet.
+        source: The path of a scenario file, or its YAML text. A string is treated as YAML if it
+            contains a newline or a colon followed by a space. Paths in the scenario are relative to
+            its file, or to the current directory for YAML text.
+        set: Values that override those in the file, keyed by path as for `--set`, such as
+            `{"cluster.managers": 5}`.
+        runnable: If True, also refuse valid features that simswarm can't run yet.
+
+    Returns:
+        The validated, immutable scenario, with defaults filled in.
 
     Raises:
-        ScenarioErrors: with every error there is, and the warnings beside them.
+        ScenarioErrors: A file can't be read, or the scenario is invalid. The exception's `problems`
+            lists all errors and the warnings found while loading, each with its line and column.
+
+    Example:
+        >>> import simswarm
+        >>> text = "{simswarm: 1, events: [{at: 10s, crash: leader}]}"
+        >>> scenario = simswarm.load_scenario(text, set={"cluster.managers": 5})
+        >>> scenario.cluster.manager_names
+        ('m1', 'm2', 'm3', 'm4', 'm5')
+        >>> scenario.events[0].verb
+        'crash'
     """
-    return require_valid(*read(source, set or {}), runnable=runnable).scenario
+    return require_valid(*read_scenario(source, set or {}), runnable=runnable).scenario
 
 
-def load_interactive(source: str | FilePath, settings: Settings) -> Scenario:
-    """Read a scenario that gets more events while it runs. Its `cluster.nodes` may describe nodes
-    such as `w4`, which those events can add.
+def load_interactive_scenario(source: str | FilePath, settings: Settings) -> Scenario:
+    """Load a scenario to which events will be added while it runs.
+
+    Its `cluster.nodes` may describe nodes such as `w4` that only those events will add.
 
     Raises:
-        ScenarioErrors: it is wrong, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
-    loader = _Loader(_document(source), NamedFiles.of(source), is_interactive=True)
+    loader = _Loader(_read_document(source), NamedFiles.for_source(source), is_interactive=True)
     return require_valid(*loader.run(settings)).scenario
 
 
-def load_changed(text: str, settings: Settings, folder: FilePath) -> Scenario:
-    """Read the text of a locked scenario with settings, which may name files in `folder`.
+def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) -> Scenario:
+    """Load a locked scenario with overriding settings, which may refer to files in `folder`.
 
     Raises:
-        ScenarioErrors: it is wrong, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
-    return require_valid(*_Loader(_document(text), NamedFiles(folder)).run(settings)).scenario
+    return require_valid(*_Loader(_read_document(text), NamedFiles(folder)).run(settings)).scenario
 
 
 def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
-    """Read a scenario whose specs are compared, and of which no bundle is written: with the real
-    values of secrets and variables, and with the default network of stacks.
+    """Load a scenario for `simswarm plan`, which compares specs and writes no bundle.
+
+    Secrets and variables keep their real values, and stacks get their default network.
 
     Raises:
-        ScenarioErrors: it is wrong, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
-    loading = _Loader(_document(source), NamedFiles.of(source), keep_secrets=True, for_plan=True)
+    loading = _Loader(
+        _read_document(source), NamedFiles.for_source(source), keep_secrets=True, for_plan=True
+    )
     return require_valid(*loading.run(set)).scenario
 
 
-def read_untrusted(source: str | FilePath, settings: Settings, confinement: Confinement) -> Reading:
-    """Read a scenario whose author may see all results and errors, but must learn no secret.
+def read_untrusted_scenario(
+    source: str | FilePath, settings: Settings, confinement: Confinement
+) -> Reading:
+    """Load a scenario from an untrusted author, without revealing secrets in results or errors.
 
     Secret variables are masked in every use, and configs are kept as fingerprints.
 
     Args:
-        source: The path of a file, or a text.
-        settings: Values to put in place of the file's, by path.
-        confinement: The files that the scenario and its stacks may name.
+        source: The path of a file, or YAML text.
+        settings: Values that override those in the file, keyed by path.
+        confinement: The files that the scenario and its stacks may read.
 
     Raises:
-        ScenarioErrors: the scenario is wrong, names a forbidden file, or can't be run yet.
+        ScenarioErrors: The scenario is invalid, refers to a forbidden file, or uses an unsupported
+            feature.
     """
     try:
-        loader = _Loader(_document(source), NamedFiles.of(source, confinement))
+        loader = _Loader(_read_document(source), NamedFiles.for_source(source, confinement))
         return require_valid(*loader.run(settings))
     except ScenarioErrors as errors:
-        raise ScenarioErrors(withhold_foreign_text(errors.problems)) from None
+        raise ScenarioErrors(redact_unrecognized_file_errors(errors.problems)) from None
 
 
 def require_valid(
     reading: Reading | None, problems: list[Problem], *, runnable: bool = True
 ) -> Reading:
-    """Return a reading without errors.
+    """Return `reading` if it has no errors.
 
     Raises:
-        ScenarioErrors: there is an error or, with `runnable`, a feature that can't be run yet.
+        ScenarioErrors: There is an error or, with `runnable`, an unsupported feature.
     """
     if reading is not None and runnable:
-        problems = problems + unsupported(reading, "E")
+        problems = problems + find_unsupported_features(reading, "E")
     if reading is None or any(problem.is_error for problem in problems):
-        raise ScenarioErrors(sorted_problems(problems))
+        raise ScenarioErrors(sort_problems(problems))
     return reading
 
 
 def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
-    """Return every error and warning about a scenario, including parts that can't be run yet.
+    """Return every error and warning about a scenario, including unsupported features.
 
-    A stack file is judged too, as far as it can be without a swarm to run on.
+    `source` may also be a stack file, which gets the checks that don't need a cluster.
     """
     try:
         text, file = read_text(source)
         # the YAML of a stack file need not be valid in a scenario
         document = None if looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
-            return without_repeated_warnings(
-                sorted_problems(_check_stack([(text, file)], NamedFiles.of(source), set or {}))
+            return merge_repeated_warnings(
+                sort_problems(
+                    _check_stack([(text, file)], NamedFiles.for_source(source), set or {})
+                )
             )
     except ScenarioErrors as errors:
-        return sorted_problems(errors.problems)
-    reading, problems = _Loader(document, NamedFiles.of(source), as_written=True).run(set or {})
+        return sort_problems(errors.problems)
+    reading, problems = _Loader(document, NamedFiles.for_source(source), as_written=True).run(
+        set or {}
+    )
     if reading is not None:
-        problems += unsupported(reading, "W")
-        problems += lint(reading)
-    return without_repeated_warnings(sorted_problems(problems))
+        problems += find_unsupported_features(reading, "W")
+        problems += lint_scenario(reading)
+    return merge_repeated_warnings(sort_problems(problems))
 
 
-def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
+def check_merged_stacks(files: Sequence[FilePath], set: Settings) -> list[Problem]:
     """Return every error and warning about stack files that are deployed together."""
     try:
-        problems = _check_stack(list(map(read_text, files)), NamedFiles.of(files[0]), set)
+        problems = _check_stack(list(map(read_text, files)), NamedFiles.for_source(files[0]), set)
     except ScenarioErrors as errors:
         problems = list(errors.problems)
-    return without_repeated_warnings(sorted_problems(problems))
+    return merge_repeated_warnings(sort_problems(problems))
 
 
-def read(
+def read_scenario(
     source: str | FilePath, settings: Settings, *, keep_secrets: bool = False
 ) -> tuple[Reading | None, list[Problem]]:
-    """Read as much of a scenario as is valid. `keep_secrets` keeps their data, for a live run.
+    """Load the valid parts of a scenario, and collect the problems instead of raising them.
+
+    If `keep_secrets` is True, secrets are not redacted, as a live run requires.
 
     Returns:
-        The reading, None if there was an error in its form; and the problems found.
+        The `Reading`, or None if the scenario's structure is invalid, and the list of problems.
     """
     try:
-        document = _document(source)
+        document = _read_document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
-    return _Loader(document, NamedFiles.of(source), keep_secrets=keep_secrets).run(settings)
+    return _Loader(document, NamedFiles.for_source(source), keep_secrets=keep_secrets).run(settings)
 
 
-def _document(source: str | FilePath) -> Document:
+def _read_document(source: str | FilePath) -> Document:
     text, file = read_text(source)
     return Document(text, file)
 
 
 def looks_like_scenario(text: str) -> bool:
-    """Return True if a text has the top key of a scenario."""
+    """Return True if the text has the top-level key `simswarm`."""
     return re.search("^simswarm:", text, re.MULTILINE) is not None
 
 
 def looks_like_stack(text: str) -> bool:
-    """Return True if a text has the top keys of a stack file, and is no scenario."""
+    """Return True if the text has the top-level key `services`, but not `simswarm`."""
     return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))
 
 
@@ -247,31 +300,33 @@ def _is_stack(data: Any) -> bool:
 def _check_stack(
     texts: Sequence[tuple[str, str]], named: NamedFiles, settings: Settings
 ) -> list[Problem]:
-    """Check a stack file alone; of the settings only `env` and `cluster.client` have a meaning."""
+    """Check a stack without a scenario. Only the settings `env` and `cluster.client` apply."""
     data: Any = {}
     for path, value in settings.items():
-        data, _ = assign(data, path, value.value if isinstance(value, FlagValue) else value)
-    choice = client_choice(data.get("cluster"))
+        data, _ = set_value_at_path(
+            data, path, value.value if isinstance(value, FlagValue) else value
+        )
+    choice = get_client_and_engine_versions(data.get("cluster"))
     documents = [StackDocument(text, file, client(choice.name)) for text, file in texts]
     sources = [Source(document, document) for document in documents]
-    given = read_variables(data, NamedFiles(None), documents[0].problem)
-    real = given.for_uses(uses_of_variables(sources))
-    hidden = real.hidden()
+    environment = read_variables(data, NamedFiles(None), documents[0].problem)
+    real = environment.reveal_required_values(find_stack_variable_uses(sources))
+    hidden = real.redact_secrets()
     stack = read_stack(sources, Files(named, variables=hidden.values, client=choice))
     problems: Sequence[Problem] = stack.problems
     if hidden != real:
         files = Files(named, variables=real.values, client=choice)
-        problems = hidden.merged(problems, read_stack(sources, files).problems)
+        problems = hidden.merge_problems(problems, read_stack(sources, files).problems)
     return [
         *problems,
-        *service_lints(stack),
-        *container_lints(stack, None),
-        *external_lints((stack,), None),
+        *lint_services(stack),
+        *lint_containers(stack, None),
+        *lint_external_resources((stack,), None),
     ]
 
 
 class _Loader:
-    """Reads one file, and collects its problems."""
+    """Loader that runs all stages on one scenario document, and collects the problems."""
 
     def __init__(
         self,
@@ -284,7 +339,7 @@ class _Loader:
         is_interactive: bool = False,
     ) -> None:
         self._is_interactive = is_interactive
-        self._document, self._named, self._keep_secrets = document, named, keep_secrets
+        self._read_document, self._named, self._keep_secrets = document, named, keep_secrets
         self._for_plan, self._as_written = for_plan, as_written
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
@@ -292,45 +347,53 @@ class _Loader:
         self._used_by_grid: set[str] = set()
 
     def run(self, settings: Settings) -> tuple[Reading | None, list[Problem]]:
-        """Go through all stages."""
-        data = self._document.data
+        """Apply the settings, run all loading stages, and return the result with its problems."""
+        data = self._read_document.data
         if not isinstance(data, dict):
-            self._report("E004", "a scenario is keys and values", (), "begin with: simswarm: 1")
+            self._report_problem(
+                "E004", "a scenario must be a YAML mapping", (), "begin with: simswarm: 1"
+            )
             return None, self._problems
         if _is_stack(data):
-            hint = f"write a scenario for it: simswarm init {self._document.file}"
-            self._report("E004", "this is a stack file, not a scenario", (), hint)
+            hint = f"write a scenario for it: simswarm init {self._read_document.file}"
+            self._report_problem("E004", "this is a stack file, not a scenario", (), hint)
         elif "simswarm" not in data:
-            self._report("E004", "the version of the format is missing", (), "add: simswarm: 1")
+            self._report_problem("E004", "the format version is missing", (), "add: simswarm: 1")
         if "x-hunt" in data and "x-digest" in data:
-            self._report("E004", "a hunt's file can't have x-digest", ("x-digest",), "remove it")
+            self._report_problem(
+                "E004", "'x-digest' can't be combined with 'x-hunt'", ("x-digest",), "remove it"
+            )
         is_locked = "x-assumed" in data
         assumes = (is_locked or data.get("cluster") is None) and "cluster" not in settings
         if is_locked and not all(path.startswith("events") for path in settings):
-            data, is_locked = without_assumed(data), False
-        data = self._with_settings(data, settings)
-        self._note_variable_files(settings)
+            data, is_locked = without_assumed_settings(data), False
+        data = self._apply_overrides(data, settings)
+        self._register_env_files(settings)
         if self._problems:
             return None, self._problems
-        reading = self._scenario(data)
+        reading = self._validate_scenario_data(data)
         if reading is None:
             return None, self._problems
         if assumes and not is_locked:  # first, because events may name the added nodes
-            reading = reading._replace(scenario=with_capacity(reading.scenario))
-        self._problems += reference_problems(reading)
+            reading = reading._replace(scenario=scale_cluster_to_fit_stacks(reading.scenario))
+        self._problems += find_reference_errors(reading)
         described = reading.scenario.cluster.nodes if self._is_interactive else ()
         self._problems += find_unknown_nodes(reading, set(filter(_NODE.fullmatch, described)))
         if reading.is_partial:
             return None, self._problems
-        self._problems += self._grid_problems(reading, assumes=assumes)
-        scenario = self._finished(resolve_hostnames(reading.scenario), settings, assumes=assumes)
+        self._problems += self._check_sweep_grid(reading, assumes=assumes)
+        scenario = self._finalize_scenario(
+            resolve_hostnames(reading.scenario), settings, assumes=assumes
+        )
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
-            scenario = assume(scenario, missing_settings(scenario))
+            scenario = apply_assumed_settings(scenario, find_missing_settings(scenario))
         return reading._replace(scenario=scenario), self._problems
 
-    def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
-        """Note which files were read, and leave out their variables that nothing uses."""
+    def _finalize_scenario(
+        self, scenario: Scenario, settings: Settings, *, assumes: bool
+    ) -> Scenario:
+        """Record the scenario's input files, and drop env file variables that are never used."""
         origin = replace(
             scenario.origin,
             named_files=tuple(self._named.names),
@@ -342,80 +405,94 @@ class _Loader:
         scenario = scenario.with_origin(origin)
         if self._for_plan or not self._from_files:  # a plan adds stacks, and writes no bundle
             return scenario
-        used = used_variables(scenario.stack, scenario.events) | self._used_by_grid
-        return without_variables(scenario, self._from_files - used)
+        used = find_used_variables(scenario.stack, scenario.events) | self._used_by_grid
+        return exclude_unused_variables(scenario, self._from_files - used)
 
-    def _note_variable_files(self, settings: Settings) -> None:
-        """Treat the files of `--env-file` as those of the scenario's own `env_file`."""
-        given = [one for one in settings.values() if isinstance(one, FlagValue) and one.file]
-        self._from_files |= {one.text for one in given}
-        for file in dict.fromkeys(one.file for one in given):
+    def _register_env_files(self, settings: Settings) -> None:
+        """Register the `--env-file` files as if the scenario listed them in `env_file`."""
+        file_values = [
+            setting
+            for setting in settings.values()
+            if isinstance(setting, FlagValue) and setting.file
+        ]
+        self._from_files |= {value.text for value in file_values}
+        for file in dict.fromkeys(value.file for value in file_values):
             try:
                 self._named.text(file, "variables", FilePath())
-            except Unreadable as error:
+            except UnreadableFileError as error:
                 self._problems.append(Problem("E002", error.reason, "--env-file", 1, 1))
 
-    def _report(self, code: str, message: str, path: Path, hint: str = "") -> None:
-        self._problems.append(self._document.problem(code, message, path, hint))
+    def _report_problem(self, code: str, message: str, path: Path, hint: str = "") -> None:
+        self._problems.append(self._read_document.problem(code, message, path, hint))
 
-    def _with_settings(self, data: Any, settings: Settings) -> Any:
+    def _apply_overrides(self, data: Any, settings: Settings) -> Any:
         for path, value in settings.items():
-            given = value if isinstance(value, FlagValue) else None
+            flag_value = value if isinstance(value, FlagValue) else None
             try:
-                data, where = assign(data, path, value if given is None else given.value)
-            except BadPath as error:
+                data, where = set_value_at_path(
+                    data, path, value if flag_value is None else flag_value.value
+                )
+            except SettingPathError as error:
                 problem = Problem("E170", error.message, "--set", 1, 1, error.hint, len(path))
                 self._problems.append(problem)
                 continue
-            if given is None:
-                self._document.override(where, f"{path}={_shown(value)}", len(path) + 1)
+            if flag_value is None:
+                self._read_document.override(where, f"{path}={_format_value(value)}", len(path) + 1)
             else:
-                self._document.override(where, _shown(given.text), 0, given.flag)
+                self._read_document.override(
+                    where, _format_value(flag_value.text), 0, flag_value.flag
+                )
         return data
 
-    def _scenario(self, data: dict[str, Any]) -> Reading | None:
-        prepared, stacks = self._prepare(default_name(self._document.file), data)
+    def _validate_scenario_data(self, data: dict[str, Any]) -> Reading | None:
+        prepared, stacks = self._resolve_variables_and_stacks(
+            derive_default_name(self._read_document.file), data
+        )
         try:
             scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
-            translator = Translator(self._document, (), Scenario, prepared)
+            translator = Translator(self._read_document, (), Scenario, prepared)
             self._problems += [*stacks.problems, *translator.problems(error)]
-            return self._partial_reading(prepared, error, stacks)
-        if _lacks_default_network(scenario, stacks):
-            prepared, stacks = self._prepare(scenario.name, data, default_network=True)
+            return self._load_valid_parts(prepared, error, stacks)
+        if _needs_default_network(scenario, stacks):
+            prepared, stacks = self._resolve_variables_and_stacks(
+                scenario.name, data, default_network=True
+            )
             scenario = Scenario.model_validate(prepared)
         self._problems += stacks.problems
-        self._mark_origins(scenario, stacks)
-        return Reading(scenario, self._document, data, tuple(stacks.read))
+        self._attach_source_locations(scenario, stacks)
+        return Reading(scenario, self._read_document, data, tuple(stacks.read))
 
-    def _prepare(
+    def _resolve_variables_and_stacks(
         self, name: str, data: dict[str, Any], *, default_network: bool = False
     ) -> tuple[dict[str, Any], StackReader]:
-        """Return data in the models' shape: with variables and stacks read."""
-        prepared = _expand_shorthands({"name": name, **_without_notes(data)})
-        environment = read_variables(prepared, self._named, self._document.problem)
+        """Resolve variables and stacks, and return data that is ready for model validation."""
+        prepared = _expand_shorthands({"name": name, **_drop_unknown_extension_keys(data)})
+        environment = read_variables(prepared, self._named, self._read_document.problem)
         self._from_files |= environment.from_files
         settings = Files(
             self._named,
             keep_secrets=self._keep_secrets,
             variables=environment.values,
-            client=client_choice(prepared.get("cluster")),
+            client=get_client_and_engine_versions(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
-            default_network=default_network or self._for_plan or _has_inner_traffic(prepared),
+            default_network=default_network or self._for_plan or _has_internal_traffic(prepared),
         )
-        stacks = StackReader(self._document, settings)
-        unread, prepared = prepared, stacks.replace(prepared)
+        stacks = StackReader(self._read_document, settings)
+        unread, prepared = prepared, stacks.load_referenced_files(prepared)
         if self._named.is_untrusted:
-            environment = environment.mask_uses(stacks.uses, self._named)
+            environment = environment.assign_secret_placeholders(stacks.uses, self._named)
         else:
-            environment = environment.for_uses(stacks.uses)
-        if not self._keep_secrets and environment.hidden() != environment:
-            environment, with_real_values = environment.hidden(), stacks.problems
-            stacks = StackReader(self._document, settings._replace(variables=environment.values))
-            prepared = stacks.replace(unread)
-            stacks.problems = environment.merged(stacks.problems, with_real_values)
+            environment = environment.reveal_required_values(stacks.uses)
+        if not self._keep_secrets and environment.redact_secrets() != environment:
+            environment, with_real_values = environment.redact_secrets(), stacks.problems
+            stacks = StackReader(
+                self._read_document, settings._replace(variables=environment.values)
+            )
+            prepared = stacks.load_referenced_files(unread)
+            stacks.problems = environment.merge_problems(stacks.problems, with_real_values)
         if self._named.is_untrusted:
-            stacks.problems = list(map(environment.withhold_values, stacks.problems))
+            stacks.problems = list(map(environment.redact_variable_values, stacks.problems))
         stacks.remarks += environment.remarks
         own = prepared.get("env")
         if isinstance(own, dict) or environment.variables:
@@ -425,23 +502,26 @@ class _Loader:
         stacks.problems = [*environment.problems, *stacks.problems]
         return prepared, stacks
 
-    def _partial_reading(
+    def _load_valid_parts(
         self, prepared: dict[str, Any], error: ValidationError, stacks: StackReader
     ) -> Reading | None:
-        """Return a reading without the parts that have errors, if anything is left."""
+        """Validate the scenario again with placeholders for its invalid parts, to find more errors.
+
+        Return None if validation still fails.
+        """
         try:
-            scenario = Scenario.model_validate(_with_placeholders(prepared, error))
+            scenario = Scenario.model_validate(_replace_invalid_parts(prepared, error))
         except ValidationError:
             return None
-        hidden = _hides_names(prepared, error)
-        return Reading(scenario, self._document, prepared, tuple(stacks.read), True, hidden)
+        hidden = _may_hide_node_or_service_names(prepared, error)
+        return Reading(scenario, self._read_document, prepared, tuple(stacks.read), True, hidden)
 
-    def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
-        file = self._document.file
+    def _attach_source_locations(self, scenario: Scenario, stacks: StackReader) -> None:
+        file = self._read_document.file
         has_requests = scenario.traffic or scenario.applications or scenario.x_outcome
         has_no_effect = stacks.uses_networks and not has_requests
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
-        document = None if scenario.hunt is None else self._document
+        document = None if scenario.hunt is None else self._read_document
         scenario._origin = Origin(file, 1, warnings, document=document)
         parts: Sequence[tuple[str, Sequence[Any]]] = (
             ("events", scenario.events),
@@ -449,90 +529,94 @@ class _Loader:
         )
         for key, items in parts:
             for index, item in enumerate(items):
-                item._origin = Origin(file, self._document.place((key, index)).line)
+                item._origin = Origin(file, self._read_document.place((key, index)).line)
 
-    def _grid_problems(self, reading: Reading, *, assumes: bool) -> list[Problem]:
+    def _check_sweep_grid(self, reading: Reading, *, assumes: bool) -> list[Problem]:
         """Check that every value of a sweep's grid is valid at its path."""
         sweep = reading.scenario.sweep
-        found: list[Problem] = []
+        problems: list[Problem] = []
         if sweep is None:
-            return found
+            return problems
         for path in sweep.grid:
             values = reading.value(("sweep", "grid", path))
             for index, value in enumerate(values if isinstance(values, list) else []):
                 where: Path = ("sweep", "grid", path, index)
                 try:
-                    data, _ = assign(reading.data, path, value)
-                except BadPath as error:
-                    found.append(
-                        self._document.problem(
+                    data, _ = set_value_at_path(reading.data, path, value)
+                except SettingPathError as error:
+                    problems.append(
+                        self._read_document.problem(
                             "E170", error.message, where[:3], error.hint, key=True
                         )
                     )
                     break
-                if name := _secret_variable(path, value):
-                    message = f"{name} seems to be a secret, and a sweep shows its grid's values"
-                    hint = "give it one value under `env`, or rename it if it is no secret"
-                    found.append(self._document.problem("E172", message, where[:3], hint, key=True))
+                if name := _find_secret_variable(path, value):
+                    message = (
+                        f"{name} seems to be a secret, and the sweep's results would reveal it"
+                    )
+                    hint = (
+                        "set the variable under `env` instead, or rename it if it is not a secret"
+                    )
+                    problems.append(
+                        self._read_document.problem("E172", message, where[:3], hint, key=True)
+                    )
                     break
-                found += self._grid_value_problems(
+                problems += self._check_grid_value(
                     data, where, path, grows=assumes and path != "cluster"
                 )
-        return found
+        return problems
 
-    def _grid_value_problems(
-        self, data: Any, where: Path, path: str, *, grows: bool
-    ) -> list[Problem]:
-        prepared, stacks = self._prepare("x", data)
-        wrong = [problem for problem in stacks.problems if problem.is_error]
+    def _check_grid_value(self, data: Any, where: Path, path: str, *, grows: bool) -> list[Problem]:
+        prepared, stacks = self._resolve_variables_and_stacks("x", data)
+        errors = [problem for problem in stacks.problems if problem.is_error]
         try:
             varied = Scenario.model_validate(prepared)
-            self._used_by_grid |= used_variables(varied.stack, varied.events)
+            self._used_by_grid |= find_used_variables(varied.stack, varied.events)
             # Another path of the grid may add the node; the sweep checks each combination.
             others = varied.sweep.grid.keys() - {path} if varied.sweep else set()
             if not any(other.startswith(("cluster", "events")) for other in others):
                 reported = {problem.message for problem in self._problems}
-                varied = with_capacity(varied) if grows else varied
-                reading = Reading(varied, self._document, data, tuple(stacks.read))
+                varied = scale_cluster_to_fit_stacks(varied) if grows else varied
+                reading = Reading(varied, self._read_document, data, tuple(stacks.read))
                 unknown = find_unknown_nodes(reading)
-                wrong += [problem for problem in unknown if problem.message not in reported]
+                errors += [problem for problem in unknown if problem.message not in reported]
         except ValidationError as error:
-            wrong += Translator(self._document, (), Scenario, prepared).problems(error)
-        if not wrong:
+            errors += Translator(self._read_document, (), Scenario, prepared).problems(error)
+        if not errors:
             return []
-        first = wrong[0]
-        # a key that isn't there is the path's fault, anything else the value's
+        first = errors[0]
+        # Report an unknown key at the grid's path, and any other error at its value.
         is_key = first.code == "E101"
         code = "E170" if is_key else first.code
         message, place = f"{path}: {first.message}", where[:3] if is_key else where
-        return [self._document.problem(code, message, place, first.hint, key=is_key)]
+        return [self._read_document.problem(code, message, place, first.hint, key=is_key)]
 
 
-def _has_inner_traffic(data: Mapping[str, Any]) -> bool:
-    """True if requests go from container to container, which needs a common network."""
+def _has_internal_traffic(data: Mapping[str, Any]) -> bool:
+    """Return True if a flow goes from container to container, which needs a shared network."""
     traffic = data.get("traffic")
     return isinstance(traffic, list) and any(
         isinstance(flow, dict) and flow.get("via") in ("vip", "dnsrr") for flow in traffic
     )
 
 
-def _lacks_default_network(scenario: Scenario, stacks: StackReader) -> bool:
-    """True if services reach each other, and some of them are on no network yet."""
+def _needs_default_network(scenario: Scenario, stacks: StackReader) -> bool:
+    """Return True if services depend on each other, and some are not attached to any network."""
     services = (service for stack in stacks.read for service in stack.config.services)
     return (
         bool(scenario.traffic or scenario.applications)
         and not all(service.networks for service in services)
-        and infer(scenario).has_dependencies
+        and infer_applications(scenario).has_dependencies
     )
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     text = str(getattr(value, "text", value))
     return " ".join(text.split())[:200]
 
 
-def default_name(file: str) -> str:
-    """Return the name of a scenario that has none of its own."""
+def derive_default_name(file: str) -> str:
+    """Derive a scenario's default name from its file name."""
     stem = FilePath(file).name.removesuffix(".yaml").removesuffix(".yml").removesuffix(".swarm")
     return re.sub(r"[^A-Za-z0-9._-]+", "-", stem).strip("-._") or "scenario"
 
@@ -540,22 +624,26 @@ def default_name(file: str) -> str:
 # ── the file's data in the models' shape ─────────────────────────────────────────────────────
 
 
-def _without_notes(data: dict[str, Any]) -> dict[str, Any]:
-    """Drop unknown `x-` keys, at the top and in list items."""
-    return {key: _items_without_notes(one) for key, one in data.items() if not _is_note(key)}
+def _drop_unknown_extension_keys(data: dict[str, Any]) -> dict[str, Any]:
+    """Remove unrecognized `x-` extension keys from the top-level mapping and from list items."""
+    return {
+        key: _drop_unknown_extension_keys_in_list(value)
+        for key, value in data.items()
+        if not _is_unknown_extension_key(key)
+    }
 
 
-def _is_note(key: str) -> bool:
+def _is_unknown_extension_key(key: str) -> bool:
     # as a note, a misspelt x-outcome would let a run pass without its checks
     is_misspelt = bool(get_close_matches(key, ("x-outcome",), cutoff=0.88))
     return key.startswith("x-") and key not in _KNOWN_EXTENSIONS and not is_misspelt
 
 
-def _items_without_notes(value: Any) -> Any:
+def _drop_unknown_extension_keys_in_list(value: Any) -> Any:
     if not isinstance(value, list):
         return value
     return [
-        {key: one for key, one in item.items() if not _is_note(key)}
+        {key: field for key, field in item.items() if not _is_unknown_extension_key(key)}
         if isinstance(item, dict)
         else item
         for item in value
@@ -583,10 +671,10 @@ def _expand_event(event: Any, ids: list[Any]) -> Any:
     return dict(event)
 
 
-def _with_placeholders(data: dict[str, Any], error: ValidationError) -> dict[str, Any]:
-    """Replace the parts with errors by placeholders, so that the rest can be checked.
+def _replace_invalid_parts(data: dict[str, Any], error: ValidationError) -> dict[str, Any]:
+    """Replace the invalid parts with placeholders, so that the rest can be checked.
 
-    Events keep their place and their id; a wrong cluster leaves the default one.
+    Events keep their position and id; an invalid `cluster` is replaced by the default cluster.
     """
     result = dict(data)
     for details in error.errors(include_url=False):
@@ -598,15 +686,15 @@ def _with_placeholders(data: dict[str, Any], error: ValidationError) -> dict[str
             placeholder = dict(_PLACEHOLDERS[key])
             if key == "events" and isinstance(items[index], dict):
                 id = items[index].get("id")
-                placeholder |= {"id": id} if _is_id(id) else {}
+                placeholder |= {"id": id} if _is_event_id(id) else {}
             result[key] = [*items[:index], placeholder, *items[index + 1 :]]
         else:
             result.pop(key, None)
     return {"simswarm": 1, "name": "x", **result}
 
 
-def _hides_names(data: dict[str, Any], error: ValidationError) -> bool:
-    """Return True if a part with errors might name nodes or services that others refer to."""
+def _may_hide_node_or_service_names(data: dict[str, Any], error: ValidationError) -> bool:
+    """Return True if an invalid part might declare nodes or services that other parts refer to."""
     for details in error.errors(include_url=False):
         loc = details["loc"]
         if not loc or loc[0] in ("cluster", "stack"):
@@ -619,19 +707,19 @@ def _hides_names(data: dict[str, Any], error: ValidationError) -> bool:
     return False
 
 
-def _is_id(value: object) -> bool:
+def _is_event_id(value: object) -> bool:
     try:
-        event_id(value)
+        parse_event_id(value)
     except PydanticCustomError:
         return False
     return True
 
 
-def _secret_variable(path: str, value: object) -> str | None:
-    """Return the name of a secret that a grid's value puts into `env`, if there is one."""
-    match steps(path), value:
+def _find_secret_variable(path: str, value: object) -> str | None:
+    """Return the name of the secret variable that a sweep parameter sets, or None."""
+    match split_path(path), value:
         case ["env", name, *_], _:
             return name if is_secret(name, str(value)) else None
-        case ["env"], dict(given):
-            return next((str(key) for key in given if is_secret(str(key), str(given[key]))), None)
+        case ["env"], dict(env):
+            return next((str(key) for key in env if is_secret(str(key), str(env[key]))), None)
     return None

@@ -1,8 +1,9 @@
-"""Finds what the stacks of a scenario need and the scenario doesn't provide: labels, host names and
-platforms of nodes, external objects, plugins, and the duration of jobs.
+"""Finds the settings that a scenario's stacks need but the scenario doesn't provide.
 
-Not here: the number and size of default nodes (`default_cluster.py`), adding the settings
-(`assume.py`), or asking for them in hints (`lint.py`, `placement.py`).
+These are node labels, host names and platforms, external resources, plugins, and job durations.
+
+The number and size of nodes are chosen in `default_cluster.py`. `assume.py` applies the settings,
+and `lint.py` and `placement.py` suggest them in hints.
 """
 
 from __future__ import annotations
@@ -12,10 +13,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
-from simswarm.scenario.loading.externals import existing_things, needed
-from simswarm.scenario.loading.node_traits import choose_traits, node_settings
+from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
+from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Constraint, Subject, parse
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -24,27 +25,29 @@ JOB_TIME = "5s"
 
 
 class Setting(NamedTuple):
-    """A value that a scenario lacks."""
+    """A setting that is missing from a scenario, with the value to assume and the reason."""
 
     key: str
-    """Its path, as `--set` takes it."""
+    """The path of the setting, in `--set` syntax."""
     value: Any
     reason: str
 
 
-def missing_settings(scenario: Scenario) -> list[Setting]:
-    """Return what a scenario's stacks need and the scenario doesn't provide."""
+def find_missing_settings(scenario: Scenario) -> list[Setting]:
+    """Return the settings that a scenario's stacks need but the scenario doesn't provide."""
     services = [spec for stack in scenario.all_stacks for spec in stack.services]
     return [
-        *trait_settings(scenario, services),
-        *external_settings(scenario),
-        *_plugins(scenario, services),
-        *job_settings(scenario, services),
+        *list_required_node_settings(scenario, services),
+        *list_external_resource_settings(scenario),
+        *_list_plugin_settings(scenario, services),
+        *list_job_duration_settings(scenario, services),
     ]
 
 
-def known_constraints(scenario: Scenario, spec: ServiceSpec) -> tuple[Constraint, ...] | None:
-    """Return a service's constraints; None if only the run can tell which nodes satisfy them."""
+def parse_static_constraints(
+    scenario: Scenario, spec: ServiceSpec
+) -> tuple[Constraint, ...] | None:
+    """Return a service's parsed constraints, or None if they can't be evaluated before the run."""
     try:
         constraints = parse(spec.task.placement.constraints)
     except InvalidSpec:
@@ -64,72 +67,86 @@ def known_constraints(scenario: Scenario, spec: ServiceSpec) -> tuple[Constraint
     return constraints
 
 
-def trait_settings(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Setting]:
-    """Yield the labels, host names and platforms that constraints ask for."""
-    known = [spec for spec in services if known_constraints(scenario, spec)]
+def list_required_node_settings(
+    scenario: Scenario, services: Sequence[ServiceSpec]
+) -> Iterator[Setting]:
+    """Yield the node labels, host names and platforms that placement constraints require."""
+    known = [spec for spec in services if parse_static_constraints(scenario, spec)]
     for name, traits in choose_traits(scenario.cluster, known).items():
-        merged = node_settings(traits)
-        found: dict[str, Setting] = {}
+        merged = traits_to_node_settings(traits)
+        settings: dict[str, Setting] = {}
         for trait in traits:
             user = next(spec for spec in known if trait in parse(spec.task.placement.constraints))
-            (part,) = node_settings([trait])
+            (part,) = traits_to_node_settings([trait])
             key, value = f"cluster.nodes.{name}.{part}", merged[part]
             if isinstance(value, dict):
-                key, value = key + path_step(trait.label), trait.value
-            found[key] = Setting(key, value, f"a constraint of {user.name}")
-        yield from found.values()
+                key, value = key + format_path_segment(trait.label), trait.value
+            settings[key] = Setting(key, value, f"a constraint of {user.name}")
+        yield from settings.values()
 
 
-def external_settings(scenario: Scenario) -> Iterator[Setting]:
-    """Yield the external objects that stacks use and nothing creates."""
+def list_external_resource_settings(scenario: Scenario) -> Iterator[Setting]:
+    """Yield settings that declare the external resources which the scenario doesn't provide."""
     if not scenario.cluster.formed:
         return
-    there = existing_things(scenario)
+    available = list_available_resources(scenario)
     missing: dict[str, dict[str, None]] = {}
     for stack in scenario.all_stacks:
-        for (kind, name), _ in needed(stack.config):
-            if (kind, name) not in there:
+        for (kind, name), _ in list_required_resources(stack.config):
+            if (kind, name) not in available:
                 missing.setdefault(f"{kind}s", {})[name] = None
     for kinds, names in missing.items():
-        written = getattr(scenario.cluster.existing, kinds)
-        value: Any = [*written, *names]
-        if isinstance(written, Mapping) and any(written.values()):
-            value = {name: list(written.get(name, ())) for name in value}
+        declared = getattr(scenario.cluster.existing, kinds)
+        value: Any = [*declared, *names]
+        if isinstance(declared, Mapping) and any(declared.values()):
+            value = {name: list(declared.get(name, ())) for name in value}
         yield Setting(f"cluster.existing.{kinds}", value, "external in the stack")
 
 
-def lacks_log_driver(scenario: Scenario, driver: str) -> bool:
-    """True if nodes don't have this logging driver."""
+def is_log_driver_missing(scenario: Scenario, driver: str) -> bool:
+    """Return True if the logging driver is not installed on the scenario's nodes."""
     known = [name for kind, name in scenario.cluster.plugins if kind == "Log"]
     return driver not in ("", "none", *known) and f"{driver}:latest" not in known
 
 
-def _plugins(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Setting]:
+def _list_plugin_settings(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Setting]:
     cluster = scenario.cluster
     used = dict.fromkeys(spec.task.log_driver for spec in services)
-    if drivers := [driver for driver in used if lacks_log_driver(scenario, driver)]:
+    if drivers := [driver for driver in used if is_log_driver_missing(scenario, driver)]:
         yield Setting("cluster.log_drivers", [*cluster.log_drivers, *drivers], "used by the stack")
     secrets = (secret for stack in scenario.all_stacks for _, secret in stack.config.secrets)
     for driver in dict.fromkeys(secret.driver for secret in secrets):
         if driver and driver not in cluster.secret_drivers:
-            yield Setting(f"cluster.secret_drivers{path_step(driver)}", {}, "used by the stack")
+            yield Setting(
+                f"cluster.secret_drivers{format_path_segment(driver)}", {}, "used by the stack"
+            )
 
 
-def job_settings(scenario: Scenario, services: Iterable[ServiceSpec]) -> Iterator[Setting]:
+def list_job_duration_settings(
+    scenario: Scenario, services: Iterable[ServiceSpec]
+) -> Iterator[Setting]:
     """Yield a duration for each image of a job whose containers would never end."""
-    entries = {plain_name(name): name for name in scenario.images}
+    entries = {shorten_image_name(name): name for name in scenario.images}
     changes = [event.image.images for event in scenario.events if event.image is not None]
-    done = {plain_name(name) for one in changes for name in one if one[name].exit is not None}
+    done = {
+        shorten_image_name(name)
+        for change in changes
+        for name in change
+        if change[name].exit is not None
+    }
     for spec in services:
         image = spec.task.container.image
-        if not isinstance(spec.mode, ReplicatedJob | GlobalJob) or plain_name(image) in done:
+        if (
+            not isinstance(spec.mode, ReplicatedJob | GlobalJob)
+            or shorten_image_name(image) in done
+        ):
             continue
-        done.add(plain_name(image))
-        name = entries.get(plain_name(image), image)
+        done.add(shorten_image_name(image))
+        name = entries.get(shorten_image_name(image), image)
         if scenario.image(name).exit is None and scenario.image(name).job is None:
             yield Setting(f"images[{json.dumps(name)}].job", JOB_TIME, f"{spec.name} is a job")
 
 
-def path_step(key: str) -> str:
-    """Return a key as a step of a path."""
+def format_path_segment(key: str) -> str:
+    """Format a key as a segment of a `--set` path: `.key`, or `["a.b"]` if it contains a dot."""
     return f'["{key}"]' if "." in key else f".{key}"

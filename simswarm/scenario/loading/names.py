@@ -1,7 +1,6 @@
-"""Finds the names of nodes, services and zones that a scenario uses.
+"""Finds the names of nodes, services and zones that a scenario uses outside conditions.
 
-Not here: reporting unknown names (`references.py` for nodes, `lint.py` for the others), and the
-names in conditions.
+Unknown nodes are reported by `references.py`, and unknown services and zones by `lint.py`.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from simswarm.docker.client.commands.service import ScaleCommand, UpdateCommand
 from simswarm.docker.client.objects import RemoveCommand
 from simswarm.files.yamltext import Path
 from simswarm.scenario.grammar import targets
-from simswarm.scenario.loading.networks import unknown_service
+from simswarm.scenario.loading.networks import find_unknown_flow_target
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import NodeSettings
 from simswarm.scenario.model.traffic import OUTSIDE
@@ -24,7 +23,7 @@ from simswarm.scenario.model.traffic import OUTSIDE
 NameKind: TypeAlias = Literal[
     "target", "host", "node", "node or service", "node argument", "service", "zone"
 ]
-"""The things that a name may refer to.
+"""The kinds of objects that a name may refer to.
 
 - `target`: a node by its name or host name, a rack, or a switch.
 - `host`: a node by its name or host name.
@@ -41,7 +40,7 @@ def find_used_names(scenario: Scenario) -> Iterator[tuple[NameKind, str, Path]]:
             yield "node", node, ("cluster", "nodes")
     parts: list[tuple[Path, object]] = []
     for index, flow in enumerate(scenario.traffic):
-        if service := unknown_service(scenario, flow):
+        if service := find_unknown_flow_target(scenario, flow):
             yield "service", service, ("traffic", index, "to")
         if flow.source != OUTSIDE:
             yield "node or service", flow.source, ("traffic", index, "from")
@@ -51,11 +50,11 @@ def find_used_names(scenario: Scenario) -> Iterator[tuple[NameKind, str, Path]]:
     for index, expectation in enumerate(scenario.expect):
         parts.append((("expect", index, expectation.kind), getattr(expectation, expectation.kind)))
     for path, part in parts:
-        for kind, name in dict.fromkeys(_find_in_part(part)):
+        for kind, name in dict.fromkeys(_find_names_in_model(part)):
             yield kind, name, path
 
 
-def _find_in_part(part: object) -> Iterator[tuple[NameKind, str]]:
+def _find_names_in_model(part: object) -> Iterator[tuple[NameKind, str]]:
     match part:
         case targets.Named(name):
             yield "target", name
@@ -65,29 +64,29 @@ def _find_in_part(part: object) -> Iterator[tuple[NameKind, str]]:
             yield "service", name
             if node is not None and len(node) != _TASK_ID_LENGTH:
                 yield "node", node
-        case targets.Labelled("zone", zone, _):
+        case targets.LabelSelector("zone", zone, _):
             yield "zone", zone
         case targets.Random(_, among):
-            yield from _find_in_part(among)
+            yield from _find_names_in_model(among)
         case actions.Scale():
             yield from (("service", name) for name in part.services)
         case actions.Call(node=name):
             yield "node", name
         case actions.Docker():
-            yield from _find_in_command(part)
+            yield from _find_names_in_command(part)
         case tuple():
             for item in part:
-                yield from _find_in_part(item)
+                yield from _find_names_in_model(item)
         case BaseModel():
             for field, value in part:
                 if field == "service" and value is not None:
                     names = (value,) if isinstance(value, str) else value
                     yield from (("service", name) for name in names)
                 else:
-                    yield from _find_in_part(value)
+                    yield from _find_names_in_model(value)
 
 
-def _find_in_command(action: actions.Docker) -> Iterator[tuple[NameKind, str]]:
+def _find_names_in_command(action: actions.Docker) -> Iterator[tuple[NameKind, str]]:
     line = action.parsed
     if line is None:
         return
@@ -105,13 +104,13 @@ def _find_in_command(action: actions.Docker) -> Iterator[tuple[NameKind, str]]:
 
 
 def resolve_hostnames(scenario: Scenario) -> Scenario:
-    """Replace the host names in targets by node names, which are all that a run knows."""
+    """Replace host names in targets with node names, because the runner uses only node names."""
     hostnames = scenario.cluster.nodes_by_hostname
     if not hostnames:
         return scenario
     network = scenario.cluster.physical_network
-    nodes = {name: node for name, node in hostnames.items() if not network.forwards(name)}
-    # The `to` of a flow names a service, which may be called like a host.
+    nodes = {name: node for name, node in hostnames.items() if not network.can_forward(name)}
+    # The `to` of a flow names a service, which may have the same name as a host.
     flows = tuple(
         _rename_targets(flow, nodes).model_copy(update={"to": flow.to}) for flow in scenario.traffic
     )

@@ -1,8 +1,8 @@
-"""Chooses labels, host names and platforms for nodes, so that services' constraints can be met.
+"""Chooses labels, host names and platforms (traits) for nodes, to satisfy placement constraints.
 
-Workers are preferred. A host name is on one node, a label that pins a service to its data on as
-many nodes as the service has replicas, anything else on up to `SPREAD` nodes. Nothing that the
-scenario says about a node is changed.
+Workers are preferred. A host name is assigned to one node, a label that pins a service to its data
+to as many nodes as the service has replicas, and any other trait to up to `SPREAD` nodes. Explicit
+node settings are never changed.
 """
 
 from __future__ import annotations
@@ -19,8 +19,14 @@ from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, Platform, i
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription
-from simswarm.swarm.model.specs import NodeRole, NodeSpec, Resources, ServiceSpec, task_count
-from simswarm.swarm.model.volumes import node_data
+from simswarm.swarm.model.specs import (
+    NodeRole,
+    NodeSpec,
+    Resources,
+    ServiceSpec,
+    get_desired_task_count,
+)
+from simswarm.swarm.model.volumes import find_node_local_data
 
 SPREAD = 3
 NODE_COUNTS = {"workers": range(3, 101), "managers": range(3, 50, 2)}
@@ -30,36 +36,41 @@ _MACHINE = re.compile(r"\s*node\.(hostname|id|ip|platform\.(os|arch))\s*[=!]=", 
 
 Constraints = tuple[Constraint, ...]
 Traits = dict[str, list[Constraint]]
-"""Node → the constraints `KEY == VALUE` that are made true there."""
+"""Maps each node to the `KEY == VALUE` constraints that it is configured to satisfy."""
 
 
-def nodes_of(cluster: Cluster) -> list[Node]:
-    """Return the nodes of the start, as the scheduler would see them."""
+def build_scheduler_nodes(cluster: Cluster) -> list[Node]:
+    """Return the cluster's initial nodes as `Node` objects for the scheduler."""
     return [
-        Node("", NodeSpec(one.name, one.labels), description=one.description, role=one.role)
-        for one in cluster.machines
+        Node(
+            "",
+            NodeSpec(machine.name, machine.labels),
+            description=machine.description,
+            role=machine.role,
+        )
+        for machine in cluster.machines
     ]
 
 
-def may_mean(target: targets.Target, node: Node) -> bool:
-    """Return True if a target may turn out to mean a node."""
+def may_target_select_node(target: targets.Target, node: Node) -> bool:
+    """Return True if a target could select this node at run time."""
     is_manager = node.role is NodeRole.MANAGER
     match target:
         case targets.Named(name):
             return node.name == name
         case targets.Group.WORKERS:
             return not is_manager
-        case targets.Labelled(key, value, equal):
+        case targets.LabelSelector(key, value, equal):
             return (label(node.spec.labels, key) == value) == equal
         case targets.Random(of=among):
-            return may_mean(among, node)
+            return may_target_select_node(among, node)
         case targets.Group.ALL | targets.Running():
             return True
     return is_manager
 
 
-def resource_amounts(resources: Resources) -> Mapping[str, int]:
-    """Return resources by their keys under `cluster.nodes.NAME`."""
+def get_resource_amounts(resources: Resources) -> Mapping[str, int]:
+    """Convert `Resources` to a dictionary with the keys `cpus`, `memory` and `generic.KIND`."""
     amounts = {"cpus": resources.nano_cpus, "memory": resources.memory_bytes}
     for resource in resources.generic:
         key = f"generic.{resource.kind}"
@@ -75,19 +86,19 @@ def host_ports(spec: ServiceSpec) -> set[tuple[int, str]]:
     }
 
 
-def tasks_per_node(spec: ServiceSpec) -> int:
-    """Return the most tasks of a service that one node may run; 0: there is no limit."""
+def get_max_tasks_per_node(spec: ServiceSpec) -> int:
+    """Return the maximum number of a service's tasks per node, or 0 if there is no limit."""
     return 1 if host_ports(spec) else spec.task.placement.max_replicas
 
 
-def nodes_needed(spec: ServiceSpec) -> int:
+def count_required_nodes(spec: ServiceSpec) -> int:
     """Return the fewest nodes on which all replicas of a service can run."""
-    per_node = tasks_per_node(spec)
-    return math.ceil((task_count(spec.mode) or 1) / per_node) if per_node else 1
+    per_node = get_max_tasks_per_node(spec)
+    return math.ceil((get_desired_task_count(spec.mode) or 1) / per_node) if per_node else 1
 
 
-def is_possible(constraint: Constraint) -> bool:
-    """True if a setting of a node can make this constraint true."""
+def is_satisfiable(constraint: Constraint) -> bool:
+    """Return True if some node setting can satisfy this constraint."""
     value = constraint.value
     possible = {
         Subject.NODE_LABEL: True,
@@ -99,8 +110,8 @@ def is_possible(constraint: Constraint) -> bool:
     return constraint.equal and possible.get(constraint.subject, False)
 
 
-def count_for_name(constraint: Constraint, role: str) -> int | None:
-    """Return the default cluster's number of `workers` or `managers` that includes a named node.
+def count_nodes_for_hostname(constraint: Constraint, role: str) -> int | None:
+    """Return the number of workers or managers needed to satisfy a hostname constraint.
 
     For example, `node.hostname == w7` needs seven workers. Return None for any other constraint.
     """
@@ -111,20 +122,23 @@ def count_for_name(constraint: Constraint, role: str) -> int | None:
 
 
 def rewrite_machine_constraint(text: str) -> str:
-    """Turn a constraint on a machine into one on a label, if no node setting can satisfy it."""
+    """Convert a machine-specific constraint, such as on `node.id`, to a node label constraint.
+
+    The constraint is returned unchanged if a simulated node can satisfy it directly.
+    """
     (constraint,) = parse([text])
-    if not _MACHINE.match(text) or is_possible(constraint):
+    if not _MACHINE.match(text) or is_satisfiable(constraint):
         return text
-    if any(count_for_name(constraint, role) for role in NODE_COUNTS):
+    if any(count_nodes_for_hostname(constraint, role) for role in NODE_COUNTS):
         return text
-    is_met = any(node_matches([constraint], node) for node in nodes_of(Cluster()))
+    is_met = any(node_matches([constraint], node) for node in build_scheduler_nodes(Cluster()))
     if is_met and constraint.subject is not Subject.ID:
         return text
     return f"node.labels.{text.lstrip()}"
 
 
-def with_traits(node: Node, traits: Iterable[Constraint]) -> Node:
-    """Return a node of which these constraints are true."""
+def copy_node_with_traits(node: Node, traits: Iterable[Constraint]) -> Node:
+    """Return a copy of the node that satisfies the given constraints."""
     spec, described = node.spec, node.description or NodeDescription()
     for trait in traits:
         pair = {trait.label: trait.value}
@@ -143,104 +157,115 @@ def with_traits(node: Node, traits: Iterable[Constraint]) -> Node:
     return replace(node, spec=spec, description=described)
 
 
-def node_settings(traits: Sequence[Constraint]) -> dict[str, Any]:
-    """Return the traits of one node as they are written under `cluster.nodes.NAME`."""
-    found: dict[str, Any] = {}
-    described = with_traits(Node("", NodeSpec("")), traits).description
+def traits_to_node_settings(traits: Sequence[Constraint]) -> dict[str, Any]:
+    """Convert a node's chosen labels, host name and platform to `cluster.nodes.NAME` settings."""
+    settings: dict[str, Any] = {}
+    described = copy_node_with_traits(Node("", NodeSpec("")), traits).description
     for trait in traits:
         match trait.subject:
             case Subject.NODE_LABEL:
-                found.setdefault("labels", {})[trait.label] = trait.value
+                settings.setdefault("labels", {})[trait.label] = trait.value
             case Subject.ENGINE_LABEL:
-                found.setdefault("engine_labels", {})[trait.label] = trait.value
+                settings.setdefault("engine_labels", {})[trait.label] = trait.value
             case Subject.HOSTNAME:
-                found["hostname"] = trait.value
+                settings["hostname"] = trait.value
             case _ if described is not None:
-                found["platform"] = str(Platform(described.os, described.architecture))
-    return found
+                settings["platform"] = str(Platform(described.os, described.architecture))
+    return settings
 
 
 def choose_traits(
     cluster: Cluster, services: Sequence[ServiceSpec], spread: int = SPREAD
 ) -> Traits:
-    """Return what nodes need so that each service can run on `spread` of them, or on as many as
-    its replicas need. Services that some node satisfies already add nothing.
+    """Choose node labels, host names and platforms that satisfy the services' constraints.
 
-    Services take turns, so that each gets one node before any gets a second.
+    Each service gets `spread` eligible nodes, or more if its replicas require them. A service that
+    already has an eligible node adds no traits. Nodes are assigned round-robin, so that each
+    service gets one node before any service gets a second.
     """
     wanted: dict[Constraints, int] = {}
     for spec in services:
         constraints = parse(spec.task.placement.constraints)
-        wanted[constraints] = max(wanted.get(constraints, spread), nodes_needed(spec))
-    if not any(is_possible(one) for constraints in wanted for one in constraints):
+        wanted[constraints] = max(wanted.get(constraints, spread), count_required_nodes(spec))
+    if not any(is_satisfiable(constraint) for constraints in wanted for constraint in constraints):
         return {}
-    chooser = _Chooser(cluster, services)
+    chooser = _TraitChooser(cluster, services)
     for turn in range(min(max(wanted.values()), cluster.managers + cluster.workers)):
         unmet = [constraints for constraints, count in wanted.items() if count > turn]
         for constraints in sorted(unmet, key=len, reverse=True):
             chooser.add_node(constraints, is_first=turn == 0)
-    return {name: one.traits for name, one in chooser.candidates.items() if one.traits}
+    return {
+        name: candidate.traits for name, candidate in chooser.candidates.items() if candidate.traits
+    }
 
 
-class _Candidate(NamedTuple):
-    """A node as the scenario has it, what it is given, and the constraints that rely on it."""
+class _CandidateNode(NamedTuple):
+    """A node to which labels, a host name or a platform may be assigned to satisfy constraints."""
 
     node: Node
-    written: NodeSettings
+    settings: NodeSettings
     traits: list[Constraint]
     users: list[Constraints]
 
-    def is_free(self, wanted: Constraint) -> bool:
-        """True if neither the scenario nor an earlier choice has set what a constraint compares."""
-        if any((one.subject, one.label) == (wanted.subject, wanted.label) for one in self.traits):
+    def is_attribute_unset(self, wanted: Constraint) -> bool:
+        """Return True if the attribute that a constraint tests is not yet set on this node."""
+        if any(
+            (trait.subject, trait.label) == (wanted.subject, wanted.label) for trait in self.traits
+        ):
             return False
         match wanted.subject:
             case Subject.NODE_LABEL:
                 return wanted.label not in dict(self.node.spec.labels)
             case Subject.ENGINE_LABEL:
-                return wanted.label not in self.written.engine_labels
+                return wanted.label not in self.settings.engine_labels
             case Subject.HOSTNAME:
-                return self.written.hostname is None
-        return self.written.platform is None
+                return self.settings.hostname is None
+        return self.settings.platform is None
 
 
-class _Chooser:
-    """The choices so far."""
+class _TraitChooser:
+    """Assigns labels, host names and platforms to nodes to satisfy placement constraints."""
 
     def __init__(self, cluster: Cluster, services: Sequence[ServiceSpec]) -> None:
-        nodes = sorted(nodes_of(cluster), key=lambda node: node.role is NodeRole.MANAGER)
+        nodes = sorted(
+            build_scheduler_nodes(cluster), key=lambda node: node.role is NodeRole.MANAGER
+        )
         plain = NodeSettings()
         self.candidates = {
-            node.name: _Candidate(node, cluster.nodes.get(node.name, plain), [], [])
+            node.name: _CandidateNode(node, cluster.nodes.get(node.name, plain), [], [])
             for node in nodes
         }
-        self._unused: dict[Constraints, dict[str, _Candidate]] = {}
+        self._unused: dict[Constraints, dict[str, _CandidateNode]] = {}
         """The nodes, by name, that may still be chosen for each set of constraints."""
-        self._limits = _limits(services)
+        self._limits = _compute_label_limits(services)
         self._hostnames = {node.hostname.lower() for node in nodes}
         """The host names that are taken."""
         self._named = {
-            one.value.lower()
+            constraint.value.lower()
             for spec in services
-            for one in parse(spec.task.placement.constraints)
-            if one.subject is Subject.HOSTNAME
+            for constraint in parse(spec.task.placement.constraints)
+            if constraint.subject is Subject.HOSTNAME
         }
 
     def add_node(self, constraints: Constraints, *, is_first: bool) -> None:
-        """Let one more node satisfy these constraints, if one can. The first may exceed limits."""
+        """Configure one more node to satisfy a set of placement constraints, if possible.
+
+        If `is_first` is True, this is the first node for these constraints, and it may exceed the
+        limit on the number of nodes per label.
+        """
         everyone = self.candidates.values()
         if is_first:
             satisfying = [other for other in everyone if node_matches(constraints, other.node)]
             self._unused[constraints] = {other.node.name: other for other in satisfying or everyone}
         chosen = None
         for candidate in self._unused[constraints].values():
-            if (lacking := self._lacking(candidate, constraints)) is None:
+            if (missing := self._find_missing_traits(candidate, constraints)) is None:
                 continue
-            if not any(map(self._is_used_up, lacking)):
-                chosen = candidate, lacking
+            if not any(map(self._has_reached_limit, missing)):
+                chosen = candidate, missing
                 break
             if is_first and chosen is None:
-                chosen = candidate, lacking
+                chosen = candidate, missing
         if chosen is not None:
             candidate, traits = chosen
             candidate.traits.extend(traits)
@@ -248,45 +273,55 @@ class _Chooser:
             del self._unused[constraints][candidate.node.name]
             self._hostnames |= {t.value.lower() for t in traits if t.subject is Subject.HOSTNAME}
 
-    def _lacking(self, candidate: _Candidate, constraints: Constraints) -> list[Constraint] | None:
-        """Return what a node needs to satisfy the constraints; None if it can't."""
-        node = with_traits(candidate.node, candidate.traits)
-        lacking = [one for one in dict.fromkeys(constraints) if not node_matches([one], node)]
-        for one in lacking:
-            if not is_possible(one) or not candidate.is_free(one):
+    def _find_missing_traits(
+        self, candidate: _CandidateNode, constraints: Constraints
+    ) -> list[Constraint] | None:
+        """Return the traits that a node needs to satisfy the constraints, or None if it can't."""
+        node = copy_node_with_traits(candidate.node, candidate.traits)
+        missing = [rule for rule in dict.fromkeys(constraints) if not node_matches([rule], node)]
+        for constraint in missing:
+            if not is_satisfiable(constraint) or not candidate.is_attribute_unset(constraint):
                 return None
-            is_taken = one.value.lower() in self._hostnames or node.name in self._named
-            if one.subject is Subject.HOSTNAME and is_taken:
+            is_taken = constraint.value.lower() in self._hostnames or node.name in self._named
+            if constraint.subject is Subject.HOSTNAME and is_taken:
                 return None
-        changed = with_traits(node, lacking)
+        changed = copy_node_with_traits(node, missing)
         fits = all(node_matches(rules, changed) for rules in (constraints, *candidate.users))
-        return lacking if fits else None
+        return missing if fits else None
 
-    def _is_used_up(self, trait: Constraint) -> bool:
+    def _has_reached_limit(self, trait: Constraint) -> bool:
         limit = self._limits.get(trait)
         return limit is not None and limit <= sum(
-            trait in one.traits for one in self.candidates.values()
+            trait in candidate.traits for candidate in self.candidates.values()
         )
 
 
-def _limits(services: Sequence[ServiceSpec]) -> Mapping[Constraint, int]:
-    """Return the number of nodes for each label that names a host or pins a service to its data."""
+def _compute_label_limits(services: Sequence[ServiceSpec]) -> Mapping[Constraint, int]:
+    """Return the maximum number of nodes that may be assigned each placement label.
+
+    Only labels that identify a host, or that pin a service to its local data, have a limit.
+    """
     limits: dict[Constraint, int] = {}
     for spec in services:
-        data, replicas = node_data(spec.task.container.mounts), task_count(spec.mode)
-        for required in _required_labels(spec):
+        data, replicas = (
+            find_node_local_data(spec.task.container.mounts),
+            get_desired_task_count(spec.mode),
+        )
+        for required in _list_label_constraints(spec):
             if required.label.lower() in ("node.hostname", "node.id"):
                 limits[required] = 1
             elif replicas and (data.volumes or data.folders):
                 limits[required] = max(limits.get(required, 0), replicas)
     for spec in services:  # a label has no limit if one of its services needs several nodes
-        if nodes_needed(spec) > 1:
-            for required in _required_labels(spec):
+        if count_required_nodes(spec) > 1:
+            for required in _list_label_constraints(spec):
                 limits.pop(required, None)
     return limits
 
 
-def _required_labels(spec: ServiceSpec) -> list[Constraint]:
+def _list_label_constraints(spec: ServiceSpec) -> list[Constraint]:
     constraints = parse(spec.task.placement.constraints)
     kinds = (Subject.NODE_LABEL, Subject.ENGINE_LABEL)
-    return [one for one in constraints if one.equal and one.subject in kinds]
+    return [
+        constraint for constraint in constraints if constraint.equal and constraint.subject in kinds
+    ]

@@ -1,7 +1,7 @@
-"""The JSON Schema of the scenario format, for editors and other programs.
+"""Generates the JSON Schema of the scenario format, for editors and other tools.
 
-It is made from the models, so it can't fall behind them. It accepts everything that `check`
-accepts, and says less: references, conditions and stack contents are checked only by `check`.
+The schema is generated from the models, so it is always up to date. It accepts everything that
+`check` accepts, but is less strict: only `check` validates references, conditions and stacks.
 """
 
 from __future__ import annotations
@@ -23,64 +23,65 @@ from simswarm.scenario.model import Scenario
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 
-class _Generator(GenerateJsonSchema):
-    """Pydantic's generator, without the defaults that JSON can't hold."""
+class _ScenarioSchemaGenerator(GenerateJsonSchema):
+    """Pydantic's schema generator, adapted to omit defaults that JSON can't represent."""
 
     ignored_warning_kinds = {"non-serializable-default"}  # noqa: RUF012 - the base's own attribute
 
     def nullable_schema(self, schema: Any) -> JsonSchemaValue:
-        """Return the schema of an optional part without null, because it can be left out."""
+        """Return the schema of an optional field without `null`; users omit the key instead."""
         return self.generate_inner(schema["schema"])
 
     def model_schema(self, schema: ModelSchema) -> JsonSchemaValue:
         """Return the schema of a model, with descriptions of its fields."""
-        whole = super().model_schema(schema)
-        for name, text in _descriptions(schema["cls"]).items():
-            whole["properties"][name]["description"] = text
-        return whole
+        result = super().model_schema(schema)
+        for name, text in _get_field_descriptions(schema["cls"]).items():
+            result["properties"][name]["description"] = text
+        return result
 
     def generate(self, schema: CoreSchema, mode: Any = "validation") -> JsonSchemaValue:
         """Return the whole schema, with its dialect, and allow `x-…` keys."""
-        whole = super().generate(schema, mode)
-        whole["$schema"] = DIALECT
-        whole["title"] = "simswarm scenario"
-        # a name is needed, but a file's own name will do
-        whole["required"] = ["simswarm"]
-        for part in (whole, *(whole["$defs"][name] for name in ("Event", "Expectation"))):
+        result = super().generate(schema, mode)
+        result["$schema"] = DIALECT
+        result["title"] = "simswarm scenario"
+        # The model requires `name`, but the loader defaults it to the file name.
+        result["required"] = ["simswarm"]
+        for part in (result, *(result["$defs"][name] for name in ("Event", "Expectation"))):
             part["patternProperties"] = {"^x-": {}}
-        return whole
+        return result
 
 
-def _descriptions(model: type[BaseModel]) -> dict[str, str]:
-    """Descriptions of a model's fields by their names in JSON: the strings below them.
+def _get_field_descriptions(model: type[BaseModel]) -> dict[str, str]:
+    """Return the docstrings of a model's fields, keyed by their names in JSON.
 
-    Pydantic can read them when a class is created, but then every start reads all source files.
+    Pydantic can extract them at class creation, but that would read the source files at every
+    start.
     """
-    below: dict[str, str] = {}
+    docstrings: dict[str, str] = {}
     for base in reversed(model.__mro__):
         if issubclass(base, FrozenModel):
-            below.update(_strings_below_fields(base))
+            docstrings.update(_read_field_docstrings(base))
     return {
-        field.alias or name: below[name]
+        field.alias or name: docstrings[name]
         for name, field in model.model_fields.items()
-        if field.description is None and name in below
+        if field.description is None and name in docstrings
     }
 
 
-def _strings_below_fields(model: type[FrozenModel]) -> dict[str, str]:
+def _read_field_docstrings(model: type[FrozenModel]) -> dict[str, str]:
     definition = ast.parse(textwrap.dedent(inspect.getsource(model))).body[0]
     assert isinstance(definition, ast.ClassDef)
-    found = {}
-    for field, below in pairwise(definition.body):
-        match field, below:
+    docstrings = {}
+    for field, following in pairwise(definition.body):
+        match field, following:
             case (
                 ast.AnnAssign(target=ast.Name(id=name)),
                 ast.Expr(value=ast.Constant(value=str(text))),
             ):
-                found[name] = inspect.cleandoc(text)
-    return found
+                docstrings[name] = inspect.cleandoc(text)
+    return docstrings
 
 
 def json_schema() -> dict[str, Any]:
     """Return the JSON Schema (draft 2020-12) of a scenario file."""
-    return Scenario.model_json_schema(by_alias=True, schema_generator=_Generator)
+    return Scenario.model_json_schema(by_alias=True, schema_generator=_ScenarioSchemaGenerator)

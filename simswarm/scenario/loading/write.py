@@ -1,7 +1,7 @@
-"""Scenarios as text: locked for bundles, or short as a person would write them.
+"""Serializes scenarios to YAML, either in locked form for bundles or in a concise form for users.
 
 Invariants:
-    I1. Both texts read back as an equal scenario, without its stack files.
+    I1. Both forms parse back to an equal scenario, without needing its stack files.
 """
 
 from __future__ import annotations
@@ -10,52 +10,57 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.files.yamltext import Padded, Real, plain_scalar
+from simswarm.files.yamltext import FloatWithText, ZeroPaddedInt, parse_plain_scalar
 from simswarm.scenario.loading.default_cluster import choose_capacity
-from simswarm.scenario.loading.missing import missing_settings
+from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.model import Cluster, Event, Scenario
 
-NARROW = 90
+MAX_INLINE_WIDTH = 90
 """Maximum length of a value that stays on one line."""
 _QUOTED = frozenset("{}[],:#&*!|>'\"%@`")
 
 
-def lock(scenario: Scenario) -> str:
-    """Return a locked scenario: its text with stacks inlined, and every default but guesses."""
+def format_locked_scenario(scenario: Scenario) -> str:
+    """Return the locked form of a scenario: YAML with stacks inlined and defaults filled in.
+
+    Defaults that count as assumptions are not filled in.
+    """
     data = scenario.model_dump(exclude_none=True)
     if not scenario.assumed and not scenario.origin.assumes:
         del data["x-assumed"]
     else:
-        # A written count would pass for the user's choice when a sweep changes the stack.
+        # An explicit count would be mistaken for the user's choice when a sweep changes the stack.
         for role in {"managers", "workers"} - scenario.cluster.model_fields_set:
             del data["cluster"][role]
     for name, image in scenario.images.items():
-        for field in image.guessed_times:
+        for field in image.defaulted_timings:
             del data["images"][name][field]
-    return as_file(data)
+    return format_scenario_data(data)
 
 
-def written(scenario: Scenario, remark: str = "") -> str:
-    """Return the file's text, with a comment at the top."""
+def format_scenario(scenario: Scenario, remark: str = "") -> str:
+    """Return a scenario as concise YAML without defaults, with `remark` as a header comment."""
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
     if (
         "cluster" not in data
         and not scenario.assumed
-        and (missing_settings(scenario) or choose_capacity(scenario.services, Cluster()))
+        and (find_missing_settings(scenario) or choose_capacity(scenario.services, Cluster()))
     ):
-        data["cluster"] = {}  # else they would be made up
+        data["cluster"] = {}  # otherwise the loader would assume the missing settings
     if scenario.events:
-        data["events"] = [_shortened(event) for event in scenario.events]
-    return "".join(f"# {line}\n" for line in remark.splitlines()) + as_file(data)
+        data["events"] = [_to_shorthand(event) for event in scenario.events]
+    return "".join(f"# {line}\n" for line in remark.splitlines()) + format_scenario_data(data)
 
 
-def as_file(data: Mapping[str, Any]) -> str:
+def format_scenario_data(data: Mapping[str, Any]) -> str:
     """Convert a scenario from plain data to text."""
-    lines = [line for key, value in data.items() for line in _entry(scalar(key), value, 0)]
+    lines = [
+        line for key, value in data.items() for line in _format_entry(format_scalar(key), value, 0)
+    ]
     return "\n".join(lines) + "\n"
 
 
-def _shortened(event: Event) -> dict[str, Any]:
+def _to_shorthand(event: Event) -> dict[str, Any]:
     """Shorten an event whose action needs only one value: `crash: leader`."""
     data = event.model_dump(exclude_none=True, exclude_defaults=True)
     short = getattr(type(event.action), "short", "")
@@ -65,48 +70,51 @@ def _shortened(event: Event) -> dict[str, Any]:
     return data
 
 
-def _entry(key: str, value: Any, depth: int) -> list[str]:
-    """Write a key with its value."""
+def _format_entry(key: str, value: Any, depth: int) -> list[str]:
+    """Format a key and its value as indented lines of YAML."""
     indent = "  " * depth
-    whole = f"{indent}{key}: {flow(value)}"
-    if isinstance(value, Mapping) and value and len(whole) > NARROW:
+    single_line = f"{indent}{key}: {format_flow_style(value)}"
+    if isinstance(value, Mapping) and value and len(single_line) > MAX_INLINE_WIDTH:
         lines = [f"{indent}{key}:"]
-        for name, one in value.items():
-            lines += _entry(scalar(str(name)), one, depth + 1)
+        for name, child in value.items():
+            lines += _format_entry(format_scalar(str(name)), child, depth + 1)
         return lines
     is_list = isinstance(value, Sequence) and not isinstance(value, str)
-    if is_list and value and (key in ("events", "expect") or len(whole) > NARROW):
-        return [f"{indent}{key}:", *(f"{indent}- {flow(item)}" for item in value)]
-    return [whole]
+    if is_list and value and (key in ("events", "expect") or len(single_line) > MAX_INLINE_WIDTH):
+        return [f"{indent}{key}:", *(f"{indent}- {format_flow_style(item)}" for item in value)]
+    return [single_line]
 
 
-def in_words(event: Event) -> str:
-    """Return one event as it is written in the file."""
-    return flow(_shortened(event))
+def format_event_line(event: Event) -> str:
+    """Format an event as one line of YAML."""
+    return format_flow_style(_to_shorthand(event))
 
 
-def flow(value: Any) -> str:
-    """Write a value on one line."""
+def format_flow_style(value: Any) -> str:
+    """Format a value on one line, in YAML flow style."""
     match value:
         case Mapping():
-            pairs = (f"{scalar(str(key))}: {flow(one)}" for key, one in value.items())
+            pairs = (
+                f"{format_scalar(str(key))}: {format_flow_style(child)}"
+                for key, child in value.items()
+            )
             return "{" + ", ".join(pairs) + "}"
         case list() | tuple():
-            return "[" + ", ".join(flow(one) for one in value) + "]"
+            return "[" + ", ".join(format_flow_style(child) for child in value) + "]"
         case str():
-            return scalar(value)
-        case Real() | Padded():
+            return format_scalar(value)
+        case FloatWithText() | ZeroPaddedInt():
             return value.text
     return json.dumps(value)
 
 
-def scalar(text: str) -> str:
-    """Write a text, quoted if YAML would read something else."""
-    plain = text == text.strip() and isinstance(plain_scalar(text), str) and text != "<<"
+def format_scalar(text: str) -> str:
+    """Format a string as a YAML scalar, quoting it if necessary."""
+    plain = text == text.strip() and isinstance(parse_plain_scalar(text), str) and text != "<<"
     plain = plain and text.isprintable() and not text.startswith(("-", "?", "="))
-    # a share is written as people write it; a % is only special at the beginning
-    odd = _QUOTED.intersection(text[:1] + text[1:].replace("%", ""))
-    if plain and not odd:
+    # Leave percentages unquoted: a % is only special at the beginning.
+    special_characters = _QUOTED.intersection(text[:1] + text[1:].replace("%", ""))
+    if plain and not special_characters:
         return text
     quoted = json.dumps(text, ensure_ascii=False)
     return "".join(char if char.isprintable() else f"\\U{ord(char):08x}" for char in quoted)

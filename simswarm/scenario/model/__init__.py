@@ -1,4 +1,4 @@
-"""A scenario that has been read: frozen models that mirror the file.
+"""Immutable pydantic models that mirror the structure of a scenario file.
 
     Scenario
       cluster: Cluster            machines, zones, network, Raft's settings      (cluster)
@@ -12,16 +12,16 @@
       traffic: (Flow, ...)                                                       (traffic)
       nemesis, sweep, x_trace, x_live                                            (scenario)
 
-Durations are integer nanoseconds, shares integer millionths, processors billionths, memory bytes.
+Durations are integer nanoseconds, percentages millionths, CPUs billionths, and memory bytes.
 Targets, moments, conditions and distributions are values of `scenario.grammar`.
 
-A part's file and line (`.line`) are no part of its meaning: two scenarios that mean the same are
-equal. `model_dump()` gives back the file's own shape with defaults filled in.
+Source positions (`.line`) are ignored in comparisons, so equivalent scenarios are equal.
+`model_dump()` returns data in the structure of the file, with defaults filled in.
 
 These modules don't import `annotations` from `__future__`: pydantic would compile each annotation
 again, which takes 3 % of `simswarm demo`.
 
-Not here: reading and checking files (`scenario.loading.load`).
+Files are loaded and validated by `scenario.loading.load`.
 """
 
 from simswarm.scenario.model.cluster import Cluster, Link, Machine

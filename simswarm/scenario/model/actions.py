@@ -6,8 +6,7 @@ CONTRIBUTING.md has the steps for adding an action.
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
 
-Not here: carrying them out (`runner/event_executor.py`), those that can't be run yet
-(`supported.py`).
+Actions are executed by `runner/event_executor.py`; unsupported ones are reported by `supported.py`.
 """
 
 import base64
@@ -29,7 +28,7 @@ from simswarm.scenario.grammar.forms import (
     JsonSchema,
     Many,
     ShorthandModel,
-    describe,
+    describe_value,
     invalid,
 )
 from simswarm.scenario.grammar.quantities import (
@@ -61,9 +60,9 @@ from simswarm.worlds.sim.network.kinds import KINDS
 EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 
 # Live runs also refuse some settings and docker commands for these reasons.
-NO_REGISTRY = "a live swarm has no registry: its hosts get all images before it forms"
-ONE_CLOCK = "all nodes of a machine have its clock"
-REAL_STEPS = "the duration of a real node's steps can't be set"
+NO_REGISTRY = "a live swarm has no registry: all images are preloaded on its hosts"
+SHARED_CLOCK = "all nodes on a machine share its clock"
+REAL_PROCESSING_TIME = "the processing time of a real node can't be set"
 
 
 @dataclass(frozen=True)
@@ -74,15 +73,18 @@ class SimulationOnly:
 
 
 @dataclass(frozen=True)
-class NeedsHosts:
-    """Marks an action that live runs refuse with `--engine none`, which lacks `requirement`."""
+class RequiresNodeContainers:
+    """Marks an action that a live run can perform only if its nodes run in Docker containers.
+
+    Live runs with `--engine none` refuse the action, and name `requirement` as the reason.
+    """
 
     requirement: str
 
 
 @dataclass(frozen=True, kw_only=True)
 class Properties:
-    """The properties of a kind of action that the rest of simswarm depends on.
+    """Static metadata of an action type, such as whether it is a fault and can be undone.
 
     There are no defaults, so that the author of a new action has to decide each property.
 
@@ -96,33 +98,35 @@ class Properties:
         story: What the story reports: the text of the `event`, only the records of its immediate
             `effects`, or only the changes that the swarm makes in `response` to its command.
         runs: Where the action works. `anywhere` means in simulated and in live swarms;
-            `raft_only` means in the lab and in hunts of managers alone.
+            `raft_only` means in the lab and in managers-only hunts.
     """
 
     is_fault: bool
     can_undo: bool
     involves: tuple[Literal["switches", "names", "images", "departures"], ...]
     story: Literal["event", "effects", "response"]
-    runs: Literal["anywhere", "raft_only"] | NeedsHosts | SimulationOnly
+    runs: Literal["anywhere", "raft_only"] | RequiresNodeContainers | SimulationOnly
 
 
 # ── operator ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _ratio(value: object) -> float:
+def _parse_ratio(value: object) -> float:
     if isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1:
         return float(value)
-    raise invalid("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
+    raise invalid("E110", f"a failure ratio is a number from 0 to 1, not {describe_value(value)}")
 
 
-Ratio = Annotated[float, CustomSyntax(_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})]
+Ratio = Annotated[
+    float, CustomSyntax(_parse_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})
+]
 
 
 class UpdateConfig(FrozenModel):
     """The settings of an update or a rollback."""
 
     parallelism: Count | None = None
-    """Tasks at a time; 0: all at once."""
+    """The number of tasks to update at a time; 0 updates all tasks at once."""
     delay: Span | None = None
     failure_action: Literal["pause", "continue", "rollback"] | None = None
     monitor: Span | None = None
@@ -131,7 +135,7 @@ class UpdateConfig(FrozenModel):
 
 
 class RestartPolicy(FrozenModel):
-    """The rules for replacing ended tasks."""
+    """The policy for restarting tasks that have exited."""
 
     condition: Literal["none", "on-failure", "any"] | None = None
     delay: Span | None = None
@@ -149,8 +153,9 @@ class Resources(FrozenModel):
 class Deploy(FrozenModel):
     """Create or update the services of a stack, as `docker stack deploy` does.
 
-    With a name they are prefixed `NAME_`; without (`deploy: ./stack.yml`) they are not, as those
-    of the scenario's own `stack`. `prune` removes services that the stack no longer has.
+    With a `name`, service names are prefixed with `NAME_`. Without it (`deploy: ./stack.yml`) they
+    have no prefix, like the services of the scenario's own `stack`. `prune` removes services that
+    are no longer in the stack.
     """
 
     properties: ClassVar[Properties] = Properties(
@@ -164,7 +169,7 @@ class Deploy(FrozenModel):
 
 
 class Update(ShorthandModel):
-    """Change a service, as `docker service update` does. What is not given stays as it is."""
+    """Change a service, as `docker service update` does. Omitted settings are unchanged."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
@@ -176,9 +181,9 @@ class Update(ShorthandModel):
     replicas: Replicas | None = None
     command: Many[AnyText] | None = None
     env: Mapping[str, AnyText] = Field(default_factory=dict)
-    """Variables to set; others stay."""
+    """Environment variables to set; other variables are unchanged."""
     labels: Mapping[str, AnyText] = Field(default_factory=dict)
-    """Service labels to set; others stay. They restart no task."""
+    """Service labels to set; other labels are unchanged. Changing them restarts no task."""
     constraints: tuple[Text, ...] = ()
     """Placement constraints to add."""
     limits: Resources | None = None
@@ -207,7 +212,7 @@ class Scale(RootModel[Mapping[str, Replicas]]):
 
 
 class Rollback(ShorthandModel):
-    """Back to the previous spec of these services, as `docker service rollback` does."""
+    """Revert services to their previous spec, as `docker service rollback` does."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
@@ -218,7 +223,7 @@ class Rollback(ShorthandModel):
 
 
 class Remove(ShorthandModel):
-    """Remove services, or nodes that have left. A bare name is a node's if there is such a node."""
+    """Remove services, or nodes that have left. A bare name such as `w1` refers to a node."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
@@ -230,14 +235,14 @@ class Remove(ShorthandModel):
     force: Flag = False
 
 
-class OnNodes(ShorthandModel):
-    """Base of actions on nodes."""
+class NodeAction(ShorthandModel):
+    """Base class of the scenario actions that apply to a set of target nodes."""
 
     short: ClassVar[str] = "target"
     target: Targets
 
 
-class Drain(OnNodes):
+class Drain(NodeAction):
     """Set the availability of nodes to drain."""
 
     properties: ClassVar[Properties] = Properties(
@@ -245,7 +250,7 @@ class Drain(OnNodes):
     )
 
 
-class PauseNode(OnNodes):
+class PauseNode(NodeAction):
     """Set the availability of nodes to pause: they keep their tasks and get no new ones."""
 
     properties: ClassVar[Properties] = Properties(
@@ -253,7 +258,7 @@ class PauseNode(OnNodes):
     )
 
 
-class Activate(OnNodes):
+class Activate(NodeAction):
     """Set the availability of nodes to active."""
 
     properties: ClassVar[Properties] = Properties(
@@ -261,19 +266,22 @@ class Activate(OnNodes):
     )
 
 
-class Patch(OnNodes):
-    """Drain, reboot and activate nodes one after the other, and wait for convergence after each."""
+class Patch(NodeAction):
+    """Perform rolling maintenance: drain, reboot and reactivate one node at a time.
+
+    The action waits for convergence after each node.
+    """
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False,
         can_undo=False,
         involves=(),
         story="event",
-        runs=NeedsHosts("hosts that can be switched off"),
+        runs=RequiresNodeContainers("hosts that can be switched off"),
     )
 
     down: Span = 60 * SECOND
-    """The time for which each machine is off."""
+    """The time for which each machine is powered off."""
 
 
 class Label(FrozenModel):
@@ -295,38 +303,38 @@ class Label(FrozenModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _expand(cls, data: object) -> object:
+    def _expand_shorthand(cls, data: object) -> object:
         if not isinstance(data, Mapping) or "target" in data:
             return data
         if len(data) != 1:
-            hint = "one event for each, or label: {target: [w1, w2], add: {disk: ssd}}"
+            hint = "use one event per target, or write label: {target: [w1, w2], add: {disk: ssd}}"
             raise invalid("E110", "label takes one target, or {NODE: {KEY: VALUE}}", hint)
         ((target, labels),) = data.items()
         if not isinstance(labels, Mapping):
             raise invalid(
-                "E103", f"expected labels, found {describe(labels)}", "such as {disk: ssd}"
+                "E103", f"expected labels, found {describe_value(labels)}", "such as {disk: ssd}"
             )
         return {
             "target": target,
             "add": {key: value for key, value in labels.items() if value is not None},
-            **_removals([key for key, value in labels.items() if value is None]),
+            **_build_remove_field([key for key, value in labels.items() if value is None]),
         }
 
 
-def _removals(keys: list[Any]) -> dict[str, Any]:
+def _build_remove_field(keys: list[Any]) -> dict[str, Any]:
     return {"remove": keys} if keys else {}
 
 
-class Promote(OnNodes):
-    """Make workers managers."""
+class Promote(NodeAction):
+    """Promote workers to managers."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
     )
 
 
-class Demote(OnNodes):
-    """Make managers workers."""
+class Demote(NodeAction):
+    """Demote managers to workers."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
@@ -334,7 +342,7 @@ class Demote(OnNodes):
 
 
 class Join(ShorthandModel):
-    """A node joins the swarm; it keeps the name of one that left and was removed before."""
+    """Join a node to the swarm. The name may be that of a node that left and was removed."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=("names",), story="event", runs="anywhere"
@@ -345,8 +353,8 @@ class Join(ShorthandModel):
     role: Literal["worker", "manager"] = "worker"
 
 
-class Leave(OnNodes):
-    """Nodes leave the swarm."""
+class Leave(NodeAction):
+    """Make nodes leave the swarm."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=("departures",), story="event", runs="anywhere"
@@ -362,20 +370,23 @@ class Docker(ShorthandModel):
 
     short: ClassVar[str] = "command"
     command: Text
-    """Without the word `docker`; `--host NODE` names the node it goes to."""
+    """The command line without the leading `docker`; `--host NODE` selects the node."""
     retry: Annotated[Span | None, Field(ge=1_000_000)] = None
-    """Repeat with this interval until it succeeds, or turns out to have succeeded without an
-    answer."""
+    """The retry interval for a failed command.
+
+    Retries stop when the command succeeds, or when an earlier attempt whose response was lost turns
+    out to have succeeded.
+    """
     stack: StackField | None = None
-    """The content of the stack file that the command names; the loader puts it here."""
+    """The content of the command's stack file; set by the loader."""
     payload: SecretOrConfigDataField | None = None
-    """Likewise the content of the file of a secret, of a config, or of variables."""
+    """The content of the command's secret, config or env file; set by the loader."""
     unreadable: Text | None = None
-    """The reason if there is no such content; the loader puts it here."""
+    """The reason why the command's file can't be read; set by the loader."""
 
     @property
     def parsed(self) -> CommandLine | None:
-        """The command; None if docker would refuse the line, or simswarm can't run it yet."""
+        """The parsed command, or None if docker would refuse it or simswarm doesn't support it."""
         try:
             return parse(self.command)
         except (UsageError, Unsupported):
@@ -394,11 +405,11 @@ def _read_request(value: object) -> Value:
             value = None
     if isinstance(value, Request | LocalRequest):
         return value
-    hint = "simswarm serve --record writes them; by hand, use docker: COMMAND"
-    raise invalid("E110", "this is not an encoded request", hint)
+    hint = "only simswarm serve --record writes requests; use docker: COMMAND instead"
+    raise invalid("E110", "'request' is not a valid encoded API request", hint)
 
 
-def _write_request(request: Value) -> str:
+def _serialize_api_request(request: Value) -> str:
     return base64.b64encode(zlib.compress(codec.encode(request))).decode()
 
 
@@ -410,22 +421,24 @@ class Call(FrozenModel):
         can_undo=False,
         involves=("images", "departures"),
         story="event",
-        runs=SimulationOnly("a recorded request names the ids of its simulated swarm"),
+        runs=SimulationOnly("recorded requests contain ids that exist only in the simulated swarm"),
     )
 
     node: Text
     text: AnyText = ""
-    """The HTTP request that caused it."""
+    """The HTTP request that caused this call."""
     request: (
-        Annotated[Value, CustomSyntax(_read_request, _write_request, {"type": "string"})] | None
+        Annotated[Value, CustomSyntax(_read_request, _serialize_api_request, {"type": "string"})]
+        | None
     ) = None
     cancel: Text | None = None
-    """Instead of a request: the id of an earlier event whose client disconnects."""
+    """The id of an earlier `call` event to cancel by disconnecting its client. Excludes `request`.
+    """
 
     @model_validator(mode="after")
-    def _does_one_thing(self) -> Self:
+    def _check_single_effect(self) -> Self:
         if (self.request is None) == (self.cancel is None):
-            raise invalid("E102", "a call needs either request or cancel")
+            raise invalid("E102", "a 'call' event requires either 'request' or 'cancel'")
         return self
 
 
@@ -450,79 +463,85 @@ leader (`commit`), writes a snapshot (`snapshot`) or applies a configuration (`c
 write ends: any (`synced`), the first after a vote (`voted`) or after a snapshot (`stored`)."""
 
 
-class Crash(OnNodes):
-    """Nodes lose power, or their process dies, with all their containers."""
+class Crash(NodeAction):
+    """Crash nodes by power loss or by killing dockerd. By default their containers die too."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
     )
 
     lose: Literal["nothing", "unsynced", "disk"] = "unsynced"
-    """The data that the disk forgets: none, the part that was not yet durable, or all."""
+    """The data lost from the disk: nothing, unsynced writes, or the entire disk."""
     at_effect: Positive | None = None
     """Crash just before the node's nth effect (message, write, timer …) from now."""
     on: CrashEvent | None = None
-    """Crash right after this event of Raft. Of `all` members, the first one to reach it crashes."""
+    """Crash right after this Raft event. With the target `all`, the first member to reach the event
+    crashes.
+    """
     nth: Positive | None = None
     """Wait for the nth occurrence of the event `on`."""
     corrupt: Literal["log", "snapshot"] | None = None
     """Kill the process and flip a bit of this file."""
     containers: Literal["die", "stop", "run"] = "die"
-    """They end with the node; or only dockerd dies, and they run on until it is back and stops them
-    (as it does in Swarm mode), or run on all the time. Then the disk loses nothing."""
+    """The effect on containers. `die`: they die with the node. `stop`: only dockerd dies, and it
+    stops them when it restarts, as in Swarm mode. `run`: only dockerd dies, and they keep running.
+    With `stop` and `run`, no disk data is lost.
+    """
     graceful: Flag = False
-    """dockerd is stopped, as by `systemctl stop docker`: it first leaves the gossip group."""
+    """Stop dockerd cleanly, as `systemctl stop docker` does: it first leaves the gossip group."""
 
     @model_validator(mode="before")
     @classmethod
-    def _lose_nothing(cls, data: object) -> object:
+    def _default_to_no_data_loss(cls, data: object) -> object:
         has_power = isinstance(data, Mapping) and (
             data.get("containers") in ("stop", "run") or data.get("graceful") is True
         )
         return {"lose": "nothing", **data} if has_power and isinstance(data, Mapping) else data
 
     @model_validator(mode="after")
-    def _can_be(self) -> Self:
+    def _check_compatible_keys(self) -> Self:
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
-            hint = "a machine that loses power takes them with it"
-            raise invalid("E125", "containers run on only where dockerd alone dies", hint)
+            hint = "a power loss also kills the containers"
+            raise invalid("E125", "containers can keep running only if just dockerd dies", hint)
         if self.graceful and (self.lose, self.at_effect, self.containers) != (
             "nothing",
             None,
             "die",
         ):
-            hint = "leave out lose, at_effect and containers"
-            raise invalid("E125", "a graceful stop loses nothing, and ends all containers", hint)
+            hint = "remove the keys 'lose', 'at_effect' and 'containers'"
+            raise invalid(
+                "E125", "a graceful stop can't lose data or keep containers running", hint
+            )
         if sum(key is not None for key in (self.at_effect, self.on, self.corrupt)) > 1:
-            raise invalid("E125", "a crash has only one of at_effect, on and corrupt")
+            raise invalid("E125", "a crash accepts only one of 'at_effect', 'on' and 'corrupt'")
         if self.nth is not None and self.on is None:
-            raise invalid("E102", "nth counts events: it needs on", "on: vote, nth: 2")
+            raise invalid("E102", "'nth' requires 'on', the event to count", "on: vote, nth: 2")
         return self
 
     @property
     def stops_machine(self) -> bool:
-        """True if the machine goes down and has to boot; false if only processes end."""
+        """True if the machine goes down and has to reboot; False if only processes exit."""
         return self.lose != "nothing"
 
 
-class Restart(OnNodes):
-    """Boot nodes that are down from their disks; one that is up is left alone."""
+class Restart(NodeAction):
+    """Boot crashed nodes from their disks. Nodes that are already up are not affected."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=("switches",), story="effects", runs="anywhere"
     )
 
 
-class Pause(OnNodes):
-    """Suspend the processes of nodes; messages to them wait."""
+class Pause(NodeAction):
+    """Suspend the processes of nodes; messages to them are queued."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=True, involves=(), story="effects", runs="anywhere"
     )
 
 
-class Resume(OnNodes):
-    """Let paused processes go on."""
+class Resume(NodeAction):
+    """Resume the processes of paused nodes."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="effects", runs="anywhere"
@@ -530,10 +549,14 @@ class Resume(OnNodes):
 
 
 class Slow(FrozenModel):
-    """Make nodes slow: each of their steps takes this time, and later inputs wait."""
+    """Slow nodes down: processing each input takes `service_time`, and later inputs are queued."""
 
     properties: ClassVar[Properties] = Properties(
-        is_fault=True, can_undo=True, involves=(), story="effects", runs=SimulationOnly(REAL_STEPS)
+        is_fault=True,
+        can_undo=True,
+        involves=(),
+        story="effects",
+        runs=SimulationOnly(REAL_PROCESSING_TIME),
     )
 
     target: Targets
@@ -544,8 +567,11 @@ class Slow(FrozenModel):
 
 
 class Partition(ShorthandModel):
-    """Cut the network into groups. One group is cut off from all other nodes; nodes in none of
-    several groups form one more."""
+    """Partition the network into groups of nodes.
+
+    A single group is isolated from all other nodes. With several groups, the remaining nodes form
+    an additional group.
+    """
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
@@ -556,16 +582,18 @@ class Partition(ShorthandModel):
     bridge: Flag | None = None
     """Nodes in no group stay connected with all groups."""
     times: Positive | None = None
-    """Repeat the partition, with breaks as long as its `for`."""
+    """The number of times to repeat the partition. Each pause lasts as long as the event's `for`.
+    """
     neighbours: Positive | None = None
-    """Cut one node off together with this number of the nodes that follow it by name."""
+    """The number of additional nodes, next in name order, to isolate together with the target node.
+    """
     direction: Literal["in", "out"] | None = None
-    """Drop only the incoming, or only the outgoing, messages of the one node and its neighbours."""
+    """Makes the partition one-way: drop only the isolated nodes' incoming or outgoing messages."""
     only: Many[LinkKind] | None = None
 
 
 class LinkFault(Link):
-    """Make links worse, both ways unless `oneway`."""
+    """Degrade network links, in both directions unless `oneway` is set."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
@@ -577,27 +605,25 @@ class LinkFault(Link):
     burst: Positive | None = None
     """Average number of consecutive messages that are lost."""
     hold: Flag = False
-    """Messages wait, and arrive when the fault is over."""
+    """Queue messages, and deliver them when the fault ends."""
     mtu: Memory | None = None
-    """Messages of more bytes never get through; small ones, such as heartbeats, do."""
+    """Drop messages larger than this size. Small messages, such as heartbeats, still pass."""
     drop: Many[Text] | None = None
-    """Kinds of messages that vanish: AppendEntries, LeaderHeartbeat, Heartbeat, …"""
+    """The message types to drop: AppendEntries, LeaderHeartbeat, Heartbeat, …"""
     only: Many[LinkKind] | None = None
 
     @model_validator(mode="after")
-    def _does_something(self) -> Self:
+    def _check_has_effect(self) -> Self:
         rest = self.model_fields_set - {"source", "target", "oneway", "only"}
         if not rest:
             keys = ", ".join(_LINK_KEYS)
-            raise invalid("E102", "a link fault needs something to do", f"one of: {keys}")
+            raise invalid("E102", "a link fault needs at least one effect", f"one of: {keys}")
         for kind in self.drop or ():
             if kind not in KINDS:
                 hint = did_you_mean(kind, KINDS) or "such as AppendEntries, LeaderHeartbeat"
                 raise invalid("E104", f"unknown kind of message '{kind}'", hint, key="drop")
         if self.burst is not None and self.loss is None:
-            raise invalid(
-                "E102", "burst says how losses come: it needs loss", "loss: 5%, burst: 20"
-            )
+            raise invalid("E102", "'burst' requires 'loss'", "loss: 5%, burst: 20")
         return self
 
 
@@ -605,19 +631,19 @@ _LINK_KEYS = (*("latency", "jitter", "loss", "duplicate", "reorder", "bandwidth"
               *("burst", "hold", "mtu", "drop"))  # fmt: skip
 
 
-class Reset(OnNodes):
-    """Break the connections of nodes; messages under way are lost."""
+class Reset(NodeAction):
+    """Reset the connections of nodes; in-flight messages are lost."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=False, involves=(), story="event", runs="raft_only"
     )
 
     half_open: Flag = False
-    """The other ends notice it only when they next send something."""
+    """Leave the connections half-open: peers notice the reset only when they next send."""
 
 
 class Replay(FrozenModel):
-    """Deliver messages of Raft a second time, `delay` later."""
+    """Deliver Raft messages a second time, after `delay`."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=True, can_undo=True, involves=(), story="event", runs="raft_only"
@@ -626,11 +652,11 @@ class Replay(FrozenModel):
     delay: Span
     message: Text = "any"
     share: Share | None = None
-    """The share of the messages that are repeated; by default all."""
+    """The percentage of messages to duplicate; by default all."""
 
 
 class Heal(ShorthandModel):
-    """Undo network faults: all, those on nodes, a partition's, or those of an event."""
+    """Revert network faults: all faults, or those of the given nodes, partition or event."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=("switches",), story="effects", runs="anywhere"
@@ -644,7 +670,7 @@ class Heal(ShorthandModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _expand(cls, data: object) -> object:
+    def _expand_shorthand(cls, data: object) -> object:
         if isinstance(data, Mapping | cls):
             return data
         is_groups = isinstance(data, list) and any(isinstance(item, list) for item in data)
@@ -654,10 +680,10 @@ class Heal(ShorthandModel):
 # ── disks, clocks, containers ────────────────────────────────────────────────────────────────
 
 
-class DiskFault(OnNodes):
-    """Make disks slow, full, failing or wrong.
+class DiskFault(NodeAction):
+    """Inject a disk fault: slow writes, a full disk, write errors or corruption.
 
-    A node whose write fails stops; when `for` ends the fault, it boots again. Damage stays.
+    A node stops when a write fails, and reboots when `for` ends the fault. Corruption is permanent.
     """
 
     properties: ClassVar[Properties] = Properties(
@@ -665,31 +691,40 @@ class DiskFault(OnNodes):
         can_undo=True,
         involves=(),
         story="effects",
-        runs=SimulationOnly("a real disk can't be made wrong"),
+        runs=SimulationOnly("faults can't be injected into a real disk"),
     )
 
     slow: Spread | None = None
-    """Added to every write."""
+    """The latency added to every write."""
     full: Flag = False
     error: Share | None = None
-    """Share of the writes that fail."""
+    """The percentage of writes that fail."""
     corrupt: Share | None = None
-    """Share of the log's records that are damaged, at least one; found at the next boot."""
+    """The percentage of log records to corrupt (at least one); detected at the next boot."""
 
     @model_validator(mode="after")
-    def _does_something(self) -> Self:
+    def _check_has_effect(self) -> Self:
         if not (self.model_fields_set - {"target"}):
             hint = "such as disk: {target: m1, full: true}"
-            raise invalid("E102", "a disk fault needs slow, full, error or corrupt", hint)
+            raise invalid(
+                "E102", "a disk fault requires 'slow', 'full', 'error' or 'corrupt'", hint
+            )
         return self
 
 
-class ClockFault(OnNodes):
-    """Make clocks wrong: `skew` and `jump` set the wall clock forward or back, `drift` makes the
-    monotonic one run at another rate, `late` lets timers fire late."""
+class ClockFault(NodeAction):
+    """Inject a clock fault.
+
+    `skew` and `jump` set the wall clock forward or back, `drift` changes the rate of the monotonic
+    clock, and `late` delays timers.
+    """
 
     properties: ClassVar[Properties] = Properties(
-        is_fault=True, can_undo=True, involves=(), story="effects", runs=SimulationOnly(ONE_CLOCK)
+        is_fault=True,
+        can_undo=True,
+        involves=(),
+        story="effects",
+        runs=SimulationOnly(SHARED_CLOCK),
     )
 
     skew: SignedSpan | None = None
@@ -698,10 +733,10 @@ class ClockFault(OnNodes):
     late: Spread | None = None
 
     @model_validator(mode="after")
-    def _does_something(self) -> Self:
+    def _check_has_effect(self) -> Self:
         if not (self.model_fields_set - {"target"}):
             hint = "such as clock: {target: m1, jump: 1h}"
-            raise invalid("E102", "a clock fault needs skew, drift, jump or late", hint)
+            raise invalid("E102", "a clock fault requires 'skew', 'drift', 'jump' or 'late'", hint)
         return self
 
 
@@ -713,14 +748,14 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
         can_undo=True,
         involves=("images",),
         story="event",
-        runs=NeedsHosts("real containers"),
+        runs=RequiresNodeContainers("real containers"),
     )
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
     @model_validator(mode="before")
     @classmethod
-    def _expand(cls, data: object) -> object:
+    def _expand_shorthand(cls, data: object) -> object:
         if isinstance(data, Mapping) and isinstance(data.get("name"), str):
             return {data["name"]: {key: data[key] for key in data if key != "name"}}
         return data
@@ -735,14 +770,16 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
 
     @property
     def images(self) -> Mapping[str, ImageChange]:
-        """The changes by image."""
+        """The behavior changes to apply, keyed by image name."""
         return self.root
 
 
 class Push(RootModel[Mapping[str, ImageChange]]):
-    """Move tags to new images: `push: {shop/web:latest: {healthy: never}}`.
+    """Push new images to the registry under their tags.
 
-    Keys that aren't given are as under `images`, except for its faults.
+    For example: `push: {shop/web:latest: {healthy: never}}`.
+
+    Omitted keys are inherited from the entry under `images`, except for its faults.
     """
 
     properties: ClassVar[Properties] = Properties(
@@ -756,16 +793,16 @@ class Push(RootModel[Mapping[str, ImageChange]]):
     model_config = ConfigDict(frozen=True, defer_build=True)
 
     @model_validator(mode="after")
-    def _names_tags(self) -> Self:
+    def _check_tags(self) -> Self:
         if not self.root:
             raise invalid("E102", "a push needs an image", "write push: {shop/web:1: {}}")
         for name, change in self.root.items():
             if "@" in name or not is_image_name(name):
                 hint = "write a name and a tag, without a digest: shop/web:1"
-                raise invalid("E103", f"'{name}' is no tag of an image", hint, key=name)
+                raise invalid("E103", f"'{name}' is not an image tag", hint, key=name)
             if change.pull == "missing":
-                hint = f"to take it out of the registry, write image: {{{name}: {{pull: missing}}}}"
-                raise invalid("E104", "a pushed image can't be missing", hint, key=name)
+                hint = f"to unpublish the image, write image: {{{name}: {{pull: missing}}}}"
+                raise invalid("E104", "a pushed image can't have 'pull: missing'", hint, key=name)
         return self
 
     @property
@@ -775,7 +812,7 @@ class Push(RootModel[Mapping[str, ImageChange]]):
 
 
 class RegistryFault(FrozenModel):
-    """Take the registry down, or bring it back."""
+    """Start or end an outage of the image registry."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False,
@@ -786,7 +823,7 @@ class RegistryFault(FrozenModel):
     )
 
     down: Flag
-    """While it is down, pulls fail and docker's client can't pin digests."""
+    """If true, the registry is unavailable: pulls fail, and the docker client can't pin digests."""
 
 
 class Container(Value, frozen=True):
@@ -800,18 +837,18 @@ class Container(Value, frozen=True):
 _CONTAINER = re.compile(r"([A-Za-z0-9][A-Za-z0-9_-]*)\.([A-Za-z0-9][A-Za-z0-9_-]*)")
 
 
-def _container(value: object) -> Container:
-    found = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
-    if found is None:
+def _parse_container(value: object) -> Container:
+    parsed = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
+    if parsed is None:
         hint = "SERVICE.SLOT, such as web.3; SERVICE.NODE for a global service"
-        raise invalid("E130", f"{describe(value)} names no container", hint)
-    is_slot = found[2].isdecimal()
+        raise invalid("E130", f"{describe_value(value)} is not a container reference", hint)
+    is_slot = parsed[2].isdecimal()
     return Container(
-        found[1], int(found[2][:9]) if is_slot else None, None if is_slot else found[2]
+        parsed[1], int(parsed[2][:9]) if is_slot else None, None if is_slot else parsed[2]
     )
 
 
-def _write_container(value: Container) -> str:
+def _serialize_container_reference(value: Container) -> str:
     return f"{value.service}.{value.slot if value.node is None else value.node}"
 
 
@@ -823,24 +860,28 @@ class ContainerFault(ShorthandModel):
         can_undo=False,
         involves=(),
         story="event",
-        runs=NeedsHosts("real containers"),
+        runs=RequiresNodeContainers("real containers"),
     )
 
     short: ClassVar[str] = "target"
     target: Annotated[
         Container,
-        CustomSyntax(_container, _write_container, {"type": "string", "examples": ["web.3"]}),
+        CustomSyntax(
+            _parse_container,
+            _serialize_container_reference,
+            {"type": "string", "examples": ["web.3"]},
+        ),
     ]
     exit: Annotated[Integer, Field(ge=0, le=255)] | None = None
-    """Its exit code; 1 if `unhealthy` isn't given either."""
+    """The exit code; defaults to 1 unless `unhealthy` is set."""
     unhealthy: Flag | None = None
-    """It is unhealthy from now on, even if it has no health check, so Swarm stops it."""
+    """Mark the container as unhealthy, even if it has no health check, so that Swarm stops it."""
 
     @model_validator(mode="after")
-    def _does_one_thing(self) -> Self:
+    def _check_single_effect(self) -> Self:
         if self.unhealthy and self.exit is not None:
-            hint = "leave out exit: Swarm stops an unhealthy container"
-            raise invalid("E125", "a container either exits or turns unhealthy", hint)
+            hint = "remove 'exit'; Swarm stops unhealthy containers itself"
+            raise invalid("E125", "'exit' and 'unhealthy' can't be combined", hint)
         if self.unhealthy is False and self.exit is None:
             hint = "write unhealthy: true, or exit: 1"
             raise invalid("E125", "an unhealthy container can't be made healthy again", hint)
@@ -848,7 +889,7 @@ class ContainerFault(ShorthandModel):
 
     @property
     def exit_code(self) -> int:
-        """The code with which it exits, unless it turns unhealthy."""
+        """The container's exit code, which applies unless `unhealthy` is set."""
         return 1 if self.exit is None else self.exit
 
 
@@ -856,13 +897,17 @@ class ContainerFault(ShorthandModel):
 
 
 MembershipChange = Literal["add", "learn", "promote", "demote", "remove", "replace", "leave"]
-"""Add a voter or a learner, give or take a vote, remove a member, replace one by another, leave a
-joint configuration."""
+"""The Raft membership changes: add a voter or a learner, promote, demote, remove or replace a
+member, or leave a joint configuration.
+"""
 
 
 class RaftRequest(FrozenModel):
-    """Ask Raft directly for a change of the membership, a transfer of the leadership, an election,
-    a new encryption key, or `count` writes at once."""
+    """Send a request directly to Raft.
+
+    The request is a membership change, a leadership transfer, an election, an encryption key
+    rotation, or `count` concurrent writes.
+    """
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="event", runs="raft_only"
@@ -873,16 +918,16 @@ class RaftRequest(FrozenModel):
     by: Text | None = None
     """The member that replaces the target."""
     joint: Flag | None = None
-    """Use a joint configuration even if a simple change would do."""
+    """Use joint consensus even if a single-member change would be sufficient."""
     stay: Flag | None = None
-    """Keep the joint configuration until a request to `leave` it."""
+    """If true, remain in the joint configuration until an explicit `leave` request."""
     timeout: Span | None = None
-    """The time for which a refused change is tried again; by default 500ms."""
+    """The time for which a refused change is retried; by default 500ms."""
     count: Positive | None = None
 
 
 class Note(RootModel[Text]):
-    """A remark in the story."""
+    """Add a comment to the run's story."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
@@ -892,7 +937,7 @@ class Note(RootModel[Text]):
 
     @property
     def text(self) -> str:
-        """The remark."""
+        """The text of the comment."""
         return self.root
 
 

@@ -1,8 +1,8 @@
-"""Describes what each service does with others: `applications` maps services to these models.
+"""Models for the `applications` section, which describes how each service handles requests.
 
-A key that is None wasn't written. It is then inferred from the stack, or guessed.
+A field is None if the scenario omits it. Its value is then inferred from the stack, or assumed.
 
-Not here: inference (`scenario/inference.py`), one version of a program (`images.py`).
+Inference is implemented in `scenario/inference.py`, and per-image behavior in `images.py`.
 """
 
 from collections.abc import Mapping
@@ -10,85 +10,91 @@ from typing import Annotated, ClassVar, Literal, Self
 
 from pydantic import Field, model_validator
 
-from simswarm.scenario.grammar.durations import Fixed, Span, SpanOr, Spread
+from simswarm.scenario.grammar.durations import DurationOrKeyword, Fixed, Span, Spread
 from simswarm.scenario.grammar.forms import (
     FrozenModel,
     Many,
     ManyOrNone,
     ShorthandModel,
     invalid,
-    word_or,
+    make_keyword_or_model_validator,
 )
 from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 TAKES = Fixed(10 * MILLISECOND)
-"""The guess for `takes`."""
+"""The assumed default processing time per request."""
 NEEDS_TIMEOUT = 5 * SECOND
-"""The guess for `needs_timeout`."""
+"""The default time that a starting container waits for its dependencies before it exits."""
 SHORTEST_PERIOD = 10 * MILLISECOND
-"""Of a proxy's polls and a load balancer's checks. With shorter ones a run would hardly advance."""
+"""The minimum interval of proxy polls and load balancer checks, which keeps runs fast enough."""
 
 Retries = Annotated[Integer, Field(ge=0, le=100)]
 Resolve = Annotated[
-    Literal["always", "once"] | int, SpanOr("always", "once", shortest=SHORTEST_PERIOD)
+    Literal["always", "once"] | int, DurationOrKeyword("always", "once", shortest=SHORTEST_PERIOD)
 ]
 
 
 class Call(ShorthandModel):
-    """A request that a service sends for each request that it gets."""
+    """A downstream request that a service sends for each request that it receives."""
 
     short: ClassVar[str] = "to"
     to: Text | None = None
     """A name as the container resolves it: a service, an alias, or `tasks.NAME`."""
     any_of: Many[Text] | None = None
-    """In place of `to`: names that it tries in turn, until one answers."""
+    """An alternative to `to`: names that the caller tries in order, until one responds."""
     timeout: Annotated[Span, Field(gt=0)] | None = None
-    """Default: the time that the caller has left."""
+    """The timeout of the call; default: the caller's remaining time."""
     connections: Literal["new", "kept"] = "new"
     optional: Flag = False
-    """The caller answers even if this call fails."""
+    """If true, the caller responds successfully even if this call fails."""
 
     @model_validator(mode="after")
     def _has_one_destination(self) -> Self:
         if (self.to is None) == (self.any_of is None):
-            raise invalid("E102", "a call needs either to or any_of")
+            raise invalid("E102", "an entry in 'calls' requires either 'to' or 'any_of'")
         return self
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of which one must answer."""
+        """The destinations of the call, at least one of which must respond."""
         return (self.any_of or ()) if self.to is None else (self.to,)
 
 
 class Quorum(FrozenModel):
-    """Several services that answer only while a majority of all their members is together."""
+    """A group of services that serve requests only while a majority of members is connected."""
 
     quorum: Many[Text]
 
 
 State = Annotated[
-    Literal["none", "volume", "quorum"] | Quorum, word_or(Quorum, "none", "volume", "quorum")
+    Literal["none", "volume", "quorum"] | Quorum,
+    make_keyword_or_model_validator(Quorum, "none", "volume", "quorum"),
 ]
 
 
 class Application(FrozenModel):
-    """The behaviour of one service's tasks when they get a request."""
+    """The behavior of a service's tasks when they receive a request."""
 
     calls: ManyOrNone[Call] | None = None
-    """Called in turn for each request; default: inferred from the stack."""
+    """The calls made, in order, for each request; default: inferred from the stack."""
     needs: Mapping[Text, Literal["exit", "unhealthy"]] = Field(default_factory=dict)
-    """By name: unless it answers, the container exits at its start, or its health check fails."""
+    """The dependencies by name, each with the effect if it doesn't respond: the container exits at
+    startup (`exit`), or its health check fails (`unhealthy`).
+    """
     needs_timeout: Annotated[Span, Field(gt=0)] | None = None
-    """The time that a starting container waits for all `exit` needs; default: 5 s, a guess."""
+    """The time that a starting container waits for its `exit` dependencies; default: 5 s."""
     takes: Spread | None = None
-    """Its own time for a request; default: 10 ms, a guess."""
+    """The processing time per request, excluding calls; assumed default: 10 ms."""
     capacity: Positive | None = None
-    """The requests that one task works on at a time; others wait. Default: no limit."""
+    """The number of requests that a task handles concurrently; others queue. Default: no limit."""
     resolve: Resolve | None = None
-    """`always`: by DNS for each call (the default). `once`: at its start. A duration: it polls the
-    managers' list of running tasks."""
+    """The service discovery mode. `always` (the default): a DNS lookup for each call. `once`: one
+    lookup at startup. A duration: poll the managers' list of running tasks at this interval.
+    """
     retries: Retries = 0
-    """Further attempts after a failed call, if there is time."""
+    """The number of retries after a failed call, as long as time remains."""
     state: State | None = None
-    """Default: `volume` if it writes to a named volume, or to a bind mount for data."""
+    """The kind of state that the service keeps. Default: `volume` if it writes to a named volume,
+    or to a bind mount for data.
+    """

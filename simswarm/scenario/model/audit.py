@@ -1,4 +1,4 @@
-"""`audit`: what only the user knows about a stack, for `simswarm audit`. Runs ignore it."""
+"""Models for the `audit` section, which configures `simswarm audit` and is ignored by runs."""
 
 from typing import Literal
 
@@ -26,19 +26,19 @@ Check = Literal[
 
 
 class Acceptance(FrozenModel):
-    """A finding that is known, and doesn't fail the audit."""
+    """An accepted finding, which doesn't fail the audit."""
 
     check: Check
     service: Text | None = None
-    """Default: all services."""
+    """The service for which the finding is accepted; default: all services."""
     reason: Text
 
 
 class AuditSettings(FrozenModel):
-    """Facts that a stack file doesn't show, and accepted findings."""
+    """The `audit` section: additional information about the stack, and findings to suppress."""
 
     one_shot: ManyOrNone[Text] | None = None
-    """Services that are meant to end, such as migrations; default: guessed."""
+    """Services that are expected to exit, such as migrations; by default they are inferred."""
     shared: ManyOrNone[Text] = ()
-    """Volumes and folders whose data all nodes see."""
+    """Volumes and directories on storage that all nodes share."""
     accept: tuple[Acceptance, ...] = ()

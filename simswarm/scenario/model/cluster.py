@@ -1,7 +1,7 @@
-"""The swarm a scenario runs on: its nodes, their zones, the network between them, its settings.
+"""Models for the `cluster` section: the swarm's nodes, zones, network and settings.
 
-Nodes are `m1…` (managers) and `w1…` (workers). Zones are dealt round-robin, managers and workers
-apart, and become the label `zone`. Managers run tasks unless drained, as in Swarm.
+Nodes are named `m1…` (managers) and `w1…` (workers). Zones are assigned round-robin, separately for
+managers and workers, and become the label `zone`. As in Swarm, managers run tasks unless drained.
 """
 
 from collections.abc import Callable, Mapping
@@ -17,9 +17,9 @@ from simswarm.scenario.grammar.forms import (
     FrozenModel,
     ManyOrNone,
     ShorthandModel,
-    describe,
+    describe_value,
+    get_source_text,
     invalid,
-    text_of,
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
@@ -53,20 +53,20 @@ from simswarm.swarm.model import defaults
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
 from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
-from simswarm.swarm.model.versions import DEFAULT_ENGINE, release, rules_of, version
-from simswarm.swarm.pki.certificates import LEAST_NODE_LIFETIME, NODE_LIFETIME
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, get_version_rules, release, version
+from simswarm.swarm.pki.certificates import MIN_NODE_LIFETIME, NODE_LIFETIME
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
 
 
 class Link(FrozenModel):
-    """The effects of a link on its messages; parts that are not given stay as they are."""
+    """The characteristics of a network link; omitted settings are unchanged."""
 
     latency: Spread | None = None
-    """One way."""
+    """The one-way latency."""
     jitter: Span | None = None
-    """The maximum of the random time that is added to each message's latency."""
+    """The maximum random delay added to each message's latency."""
     loss: Share | None = None
     duplicate: Share | None = None
     reorder: Share | None = None
@@ -74,17 +74,17 @@ class Link(FrozenModel):
 
 
 class Network(ShorthandModel, Link):
-    """The network: a profile, and what differs from it."""
+    """The network between nodes: a predefined profile, with optional overrides."""
 
     short: ClassVar[str] = "profile"
     profile: Profile = "lan"
 
 
 class Clock(FrozenModel):
-    """The error of a node's clock from the start."""
+    """The initial skew and drift of a node's clock."""
 
     skew: SignedSpan = 0
-    """The wall clock's lead."""
+    """The offset of the wall clock; positive if the clock is ahead."""
     drift: Drift = 0
     """The drift of the monotonic clock, which timers use."""
 
@@ -92,18 +92,19 @@ class Clock(FrozenModel):
 MAX_GENERIC_COUNT = 2**31 - 1
 
 
-def _amount(value: object) -> int | tuple[str, ...]:
+def _parse_generic_resource_amount(value: object) -> int | tuple[str, ...]:
     if isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= MAX_GENERIC_COUNT:
         return value
-    if isinstance(value, list | tuple) and value and all(isinstance(one, str) for one in value):
+    if isinstance(value, list | tuple) and value and all(isinstance(item, str) for item in value):
         return tuple(value)
-    raise invalid("E103", "a generic resource is a count, or a list of the pieces' names")
+    raise invalid("E103", "a generic resource is a count, or a list of device names")
 
 
 Amount = Annotated[
-    int | tuple[str, ...], CustomSyntax(_amount, None, {"type": ["integer", "array"]})
+    int | tuple[str, ...],
+    CustomSyntax(_parse_generic_resource_amount, None, {"type": ["integer", "array"]}),
 ]
-"""A generic resource: a count, or the names of the pieces."""
+"""The amount of a generic resource: a count, or a list of device names."""
 
 
 class NodeSettings(NodeDefaults):
@@ -112,17 +113,18 @@ class NodeSettings(NodeDefaults):
     labels: Mapping[str, AnyText] = Field(default_factory=dict)
     zone: Text | None = None
     hostname: Hostname | None = None
-    """The name that Docker sees. The scenario and its results go on using `w1`."""
+    """The host name that Docker sees. The scenario and its results still use names like `w1`."""
     platform: PlatformField | None = None
     engine_labels: Mapping[str, AnyText] = Field(default_factory=dict)
     folders: ManyOrNone[Folder] | None = None
-    """Bind mounts must have their source in one of these. None: anywhere but in the folders that
-    other nodes list."""
+    """The directories that exist on the node, and that bind mounts can use as their source. By
+    default, any path is allowed except in directories that other nodes list.
+    """
     generic: Mapping[str, Amount] = Field(default_factory=dict)
-    """Generic resources."""
+    """Generic resources, such as GPUs, by kind."""
     clock: Clock = Clock()
     service_time: Span = 0
-    """The duration of a step; 0: processing is free."""
+    """The time that the node takes to process each input; 0 means no delay."""
 
 
 _PLAIN_NODE = NodeSettings()
@@ -132,24 +134,24 @@ class VolumePlugin(FrozenModel):
     """The behaviour of a plugin for cluster volumes (CSI)."""
 
     time: Spread = Fixed(SECOND)
-    """For each thing that it is asked for."""
+    """The duration of each plugin operation."""
     fails: ManyOrNone[VolumeOperation] = ()
-    """The requests that fail."""
+    """The plugin operations that fail."""
 
 
 class SecretDriver(FrozenModel):
     """The behaviour of a plugin that provides secrets."""
 
     time: Spread = Fixed(100 * MILLISECOND)
-    """For each secret."""
+    """The time needed to fetch each secret."""
     missing: ManyOrNone[Text] = ()
-    """Secrets that it doesn't have."""
+    """The secrets that the plugin can't provide."""
     reusable: Flag = True
-    """True: tasks share a payload; false: each gets its own."""
+    """If true, tasks share a secret's payload; if false, each task gets its own."""
 
 
 class RaftTuning(FrozenModel):
-    """Raft's settings as Swarm names them; `tick` scales its clock."""
+    """Raft's settings, under Swarm's names. `tick` is the duration of one Raft tick."""
 
     tick: Annotated[Span, Field(ge=1_000_000)] = defaults.RAFT_TICK
     election_tick: Positive = defaults.ELECTION_TICKS
@@ -160,7 +162,7 @@ class RaftTuning(FrozenModel):
     log_entries_for_slow_followers: Count = defaults.LOG_ENTRIES_FOR_SLOW_FOLLOWERS
 
     @model_validator(mode="after")
-    def _election_timeout_outlasts_heartbeats(self) -> Self:
+    def _check_election_tick_exceeds_heartbeat(self) -> Self:
         if self.election_tick <= self.heartbeat_tick:
             message = "election_tick must be larger than heartbeat_tick"
             given = self.model_fields_set
@@ -181,92 +183,101 @@ class RaftTuning(FrozenModel):
 
 
 class LongTimers(FrozenModel):
-    """Makes the timers of hours and more short enough for a run."""
+    """Settings that shorten timers of hours or more, so that they expire within a run."""
 
     speedup: Annotated[Positive, Field(le=10_000)] = 1
-    """Divides the waits for renewing a certificate, rotating the gossip keys (12 h) and orphaning
-    the tasks of a node that is down (24 h). Certificates stay valid for their whole lifetime."""
-    cert_expiry: Annotated[Span, Field(ge=LEAST_NODE_LIFETIME)] = NODE_LIFETIME
+    """The factor that shortens the delays for certificate renewal, gossip key rotation (12 h) and
+    orphaning the tasks of a down node (24 h). Certificate lifetimes are not affected.
+    """
+    cert_expiry: Annotated[Span, Field(ge=MIN_NODE_LIFETIME)] = NODE_LIFETIME
     """The lifetime of the nodes' certificates."""
 
 
 class Machine(Value, frozen=True):
-    """One node as it is set up."""
+    """The resolved configuration of one node."""
 
     name: str
     role: NodeRole
     zone: str | None
     labels: Labels
-    """With the label `zone`, if there are zones."""
+    """The node's labels, including `zone` if the cluster has zones."""
     description: NodeDescription
-    """Its host name, platform, size and engine."""
+    """The node's host name, platform, resources and engine."""
     skew: int
     drift_ppm: int
     service_time: int
 
 
 MANY_NODES = 200
-"""Each takes an address of the ingress network, of which a subnet of /24 has 253."""
+"""The node count above which subnets default to /16: each node needs an address on the ingress
+network, and a /24 has only 253.
+"""
 
 
-def _address_pool(value: object) -> str:
+def _parse_address_pool(value: object) -> str:
     try:
-        return str(IPv4Network(text_of(value)))
+        return str(IPv4Network(get_source_text(value)))
     except ValueError:
-        raise invalid("E110", f"{describe(value)} is no subnet", "such as 10.0.0.0/8") from None
+        raise invalid(
+            "E110", f"{describe_value(value)} is not a valid subnet", "such as 10.0.0.0/8"
+        ) from None
 
 
-AddressPool = Annotated[str, CustomSyntax(_address_pool, None, {"type": "string"})]
+AddressPool = Annotated[str, CustomSyntax(_parse_address_pool, None, {"type": "string"})]
 
 
-def _volumes(value: object) -> Mapping[str, tuple[str, ...]]:
+def _parse_volumes(value: object) -> Mapping[str, tuple[str, ...]]:
     if isinstance(value, str):
         value = [value]
-    if isinstance(value, list | tuple) and all(isinstance(one, str) for one in value):
+    if isinstance(value, list | tuple) and all(isinstance(item, str) for item in value):
         return dict.fromkeys(value, ())
     if not isinstance(value, Mapping):
-        hint = "[data], or {data: w1} where its data is on one node"
-        raise invalid("E103", f"expected names of volumes, found {describe(value)}", hint)
-    found: dict[str, tuple[str, ...]] = {}
+        hint = "write [data], or {data: w1} if the volume's data is on node w1"
+        raise invalid("E103", f"expected names of volumes, found {describe_value(value)}", hint)
+    volumes: dict[str, tuple[str, ...]] = {}
     for name, nodes in value.items():
-        listed = nodes if isinstance(nodes, list | tuple) else [] if nodes is None else [nodes]
-        if not all(isinstance(one, str) for one in listed):
+        if nodes is None:
+            nodes = []
+        listed = nodes if isinstance(nodes, list | tuple) else [nodes]
+        if not all(isinstance(item, str) for item in listed):
             raise invalid("E103", f"expected the node of the volume '{name}'", f"{{{name}: w1}}")
-        found[name] = tuple(listed)
-    return found
+        volumes[name] = tuple(listed)
+    return volumes
 
 
 ExistingVolumes = Annotated[
     Mapping[str, tuple[str, ...]],
     CustomSyntax(
-        _volumes, None, {"type": ["array", "object", "string"], "examples": [{"data": "w1"}]}
+        _parse_volumes, None, {"type": ["array", "object", "string"], "examples": [{"data": "w1"}]}
     ),
 ]
 
 
-def _network_name(value: str) -> str:
-    return _checked(value, lambda: validate_name(value))
+def _validate_network_name(value: str) -> str:
+    return _validate_name(value, lambda: validate_name(value))
 
 
-def _file_name(value: str) -> str:
+def _validate_secret_name(value: str) -> str:
     spec = SecretOrConfigSpec(value, b"any")
-    return _checked(value, lambda: validate_secret_or_config("secret", spec))
+    return _validate_name(value, lambda: validate_secret_or_config("secret", spec))
 
 
-def _checked(name: str, check: Callable[[], None]) -> str:
+def _validate_name(name: str, check: Callable[[], None]) -> str:
     try:
         check()
     except InvalidSpec as error:
-        raise invalid("E110", f"the swarm refuses {describe(name)}: {error.message}") from None
+        raise invalid(
+            "E110", f"the swarm refuses {describe_value(name)}: {error.message}"
+        ) from None
     return name
 
 
-NetworkName = Annotated[Text, AfterValidator(_network_name)]
-SecretOrConfigName = Annotated[Text, AfterValidator(_file_name)]
+NetworkName = Annotated[Text, AfterValidator(_validate_network_name)]
+SecretOrConfigName = Annotated[Text, AfterValidator(_validate_secret_name)]
 
 
-class Existing(FrozenModel):
-    """Parts of the swarm from before the first stack is deployed."""
+class ExistingResources(FrozenModel):
+    """The resources that already exist before the first stack is deployed."""
 
     networks: ManyOrNone[NetworkName] = ()
     """Attachable overlay networks."""
@@ -276,79 +287,88 @@ class Existing(FrozenModel):
     """Volumes of the local driver: names, or `{NAME: node}` with the nodes that have the data."""
 
 
-def client_choice(cluster: object) -> ClientChoice:
-    """Return the versions of Docker that a `Cluster` names, or its data before validation."""
+def get_client_and_engine_versions(cluster: object) -> ClientChoice:
+    """Return the Docker client and engine versions set in a `Cluster`, or in its raw data."""
     if isinstance(cluster, Cluster):
         cluster = {key: getattr(cluster, key) for key in cluster.model_fields_set}
     settings = cluster if isinstance(cluster, Mapping) else {}
-    texts = (text_of(settings.get(key, "")) for key in ("client", "engine"))
+    texts = (get_source_text(settings.get(key, "")) for key in ("client", "engine"))
     return ClientChoice(*(text if version(text) else None for text in texts))
 
 
-def _client(value: object) -> str:
-    if version(text_of(value)) is None:
-        raise invalid("E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28")
-    return text_of(value)
+def _parse_client_version(value: object) -> str:
+    if version(get_source_text(value)) is None:
+        raise invalid(
+            "E110", f"{describe_value(value)} is not a Docker version", "such as 20.10 or 28"
+        )
+    return get_source_text(value)
 
 
-ClientField = Annotated[str, CustomSyntax(_client, None, {"type": ["string", "number"]})]
+ClientField = Annotated[
+    str, CustomSyntax(_parse_client_version, None, {"type": ["string", "number"]})
+]
 
 
 class Cluster(FrozenModel):
-    """The swarm at the start of the run."""
+    """The configuration of the swarm at the start of the run."""
 
     managers: Annotated[Count, Field(ge=1, le=99)] = 3
     workers: Annotated[Count, Field(le=100_000)] = 3
     zones: tuple[Text, ...] = ()
     node: NodeDefaults = NodeDefaults()
-    """For all nodes, also those that join later."""
+    """The default settings for all nodes, including nodes that join later."""
     nodes: Mapping[str, NodeSettings] = Field(default_factory=dict)
     network: Network = Network()
     between_zones: Link | None = None
-    """The differences on links between nodes of different zones."""
+    """The link settings that apply between nodes in different zones."""
     topology: Topology | None = None
     raft: RaftTuning = RaftTuning()
     dispatcher_heartbeat: Annotated[Span, Field(ge=100_000_000)] = defaults.HEARTBEAT_PERIOD
     task_history: Count = defaults.TASK_HISTORY_LIMIT
     long_timers: LongTimers | None = None
     address_pool: AddressPool = defaults.ADDRESS_POOL
-    """The pool of the networks' subnets."""
+    """The address pool from which networks get their subnets."""
     subnet_size: Annotated[Count, Field(ge=8, le=29)] | None = None
-    """The length of their prefix. None: 24 as with Docker, or 16 where that would be too few
-    addresses for the nodes alone."""
-    existing: Existing = Existing()
-    """Things that stacks may call `external`."""
+    """The prefix length of the networks' subnets. Default: 24 as in Docker, or 16 if the cluster
+    has more than 200 nodes.
+    """
+    existing: ExistingResources = ExistingResources()
+    """The pre-existing resources, which stacks may declare as `external`."""
     formed: Flag = True
     """True if the nodes form a swarm at time 0. False: the scenario runs `docker swarm init` and
     `docker swarm join` itself."""
     gossip: Switch = False
-    """True if nodes tell each other by gossip where tasks are, as they do in a real swarm. It costs
-    time, and only requests and questions about networks depend on it."""
+    """If true, nodes exchange task locations by gossip, as in a real swarm. This slows the
+    simulation, and affects only requests and network queries.
+    """
     lifeguard: Switch = True
-    """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
+    """If false, gossip detects failures with plain SWIM. Docker always uses Lifeguard."""
     commands: Switch = False
-    """True if containers do what simple commands say, such as `sleep 5` or `sh -c 'exit 1'`."""
+    """If true, containers interpret simple commands, such as `sleep 5` or `sh -c 'exit 1'`."""
     digests: Switch | None = None
     """True if docker commands pin the digests of images. Default: only where that can matter, in a
     scenario with a `push` or `registry` event."""
     engine: Text = DEFAULT_ENGINE
-    """The Docker Engine whose Swarm's rules apply where versions differ."""
+    """The Docker Engine version to emulate where Swarm's behavior differs between versions."""
     client: ClientField | None = None
-    """The docker client for stack files and commands, such as 28; default: the engine's."""
+    """The docker CLI version to emulate, such as 28; default: the version of the engine."""
     volume_plugins: Mapping[str, VolumePlugin] = Field(default_factory=dict)
     """Plugins for cluster volumes, by name, that are installed on all machines."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)
-    """Likewise plugins that provide secrets."""
+    """Secret provider plugins, by name, that are installed on all machines."""
     log_drivers: ManyOrNone[Text] = ()
-    """Likewise plugins that take the logs of containers, such as `loki`."""
+    """Logging plugins, such as `loki`, that are installed on all machines."""
 
     @model_validator(mode="after")
-    def _existing_things_have_a_place(self) -> Self:
+    def _check_existing_resources(self) -> Self:
         existing = self.existing
         if not self.formed and (existing.networks or existing.secrets or existing.configs):
-            message = "without a swarm there are no networks, secrets and configs"
+            message = "existing networks, secrets and configs require a formed swarm"
             raise invalid(
-                "E105", message, "create them by events, or form the swarm", key="existing"
+                "E105",
+                message,
+                "create these resources in events, or remove 'formed: false'",
+                key="existing",
             )
         known = (*self.manager_names, *self.worker_names)
         for name, nodes in existing.volumes.items():
@@ -359,27 +379,33 @@ class Cluster(FrozenModel):
         return self
 
     @model_validator(mode="after")
-    def _hostnames_are_distinct(self) -> Self:
-        named = {name: one.hostname for name, one in self.nodes.items() if one.hostname}
+    def _check_unique_hostnames(self) -> Self:
+        named = {
+            name: settings.hostname for name, settings in self.nodes.items() if settings.hostname
+        }
         if not named:
             return self
         owners = {name: name for name in (*self.manager_names, *self.worker_names, *self.nodes)}
         for name, hostname in named.items():
             if (owner := owners.setdefault(hostname.lower(), name)) != name:
-                message = f"{name} can't have the host name '{hostname}': that means {owner}"
-                raise invalid("E105", message, "give each node a name of its own", key="nodes")
+                message = (
+                    f"{name} can't have the host name '{hostname}': it already refers to {owner}"
+                )
+                raise invalid("E105", message, "give each node a unique host name", key="nodes")
         return self
 
     @model_validator(mode="after")
-    def _subnets_fit_in_the_pool(self) -> Self:
+    def _check_subnets_fit_in_pool(self) -> Self:
         if self.prefix <= IPv4Network(self.address_pool).prefixlen:
-            message = f"{self.address_pool} can't be cut in subnets of /{self.prefix}"
-            raise invalid("E105", message, "a larger pool, or smaller subnets", key="address_pool")
+            message = f"{self.address_pool} can't be divided into subnets of /{self.prefix}"
+            raise invalid(
+                "E105", message, "use a larger address pool, or smaller subnets", key="address_pool"
+            )
         return self
 
     @property
     def prefix(self) -> int:
-        """The prefix length of subnets that the user didn't choose."""
+        """The prefix length of automatically allocated subnets."""
         if self.subnet_size is not None:
             return self.subnet_size
         return defaults.SUBNET_SIZE if self.managers + self.workers <= MANY_NODES else 16
@@ -389,22 +415,22 @@ class Cluster(FrozenModel):
         """The type and name of each plugin that nodes report, built in or not."""
         secrets = ((SECRET_PROVIDER, name) for name in sorted(self.secret_drivers))
         logs = (("Log", name) for name in self.log_drivers)
-        built_in = defaults.engine_plugins(rules_of(self.engine))
+        built_in = defaults.list_builtin_plugins(get_version_rules(self.engine))
         return tuple(dict.fromkeys((*built_in, *secrets, *logs)))
 
     @property
     def manager_names(self) -> tuple[str, ...]:
-        """`m1`, `m2`, …"""
+        """The names of the initial managers: `m1`, `m2` and so on."""
         return tuple(f"m{number}" for number in range(1, self.managers + 1))
 
     @property
     def worker_names(self) -> tuple[str, ...]:
-        """`w1`, `w2`, …"""
+        """The names of the initial workers: `w1`, `w2` and so on."""
         return tuple(f"w{number}" for number in range(1, self.workers + 1))
 
     @property
     def nodes_by_hostname(self) -> dict[str, str]:
-        """The names of the nodes that have a `hostname`, by that host name."""
+        """A mapping from each explicitly configured host name to the name of its node."""
         return {node.hostname: name for name, node in self.nodes.items() if node.hostname}
 
     @property
@@ -429,7 +455,10 @@ class Cluster(FrozenModel):
         return PhysicalNetwork(racks) if self.topology is None else self.topology.network(racks)
 
     def machine(self, name: str, role: NodeRole, index: int) -> Machine:
-        """Return a node's settings; `index` is its place among the nodes of its role, from 0."""
+        """Return the resolved configuration of a node.
+
+        `index` is the node's zero-based position among the nodes with the same role.
+        """
         settings = self.nodes.get(name, _PLAIN_NODE)
         zone = settings.zone or (self.zones[index % len(self.zones)] if self.zones else None)
         own = dict(settings.labels)
@@ -440,7 +469,7 @@ class Cluster(FrozenModel):
             role=role,
             zone=zone,
             labels=labels(own),
-            description=self._description(name, settings),
+            description=self._build_node_description(name, settings),
             skew=settings.clock.skew,
             drift_ppm=settings.clock.drift,
             service_time=settings.service_time,
@@ -448,32 +477,36 @@ class Cluster(FrozenModel):
 
     @property
     def folders(self) -> Mapping[str, tuple[str, ...]]:
-        """The folders of the nodes that list theirs."""
-        return {name: one.folders for name, one in self.nodes.items() if one.folders is not None}
+        """The host directories available for bind mounts, for each node that sets `folders`."""
+        return {
+            name: settings.folders
+            for name, settings in self.nodes.items()
+            if settings.folders is not None
+        }
 
     @property
-    def longest_boot(self) -> Duration:
+    def max_boot_time(self) -> Duration:
         """The longest time that any node takes to boot."""
         return max(map(self.boot_time, (*self.manager_names, *self.worker_names, *self.nodes)))
 
     def boot_time(self, name: str) -> Duration:
-        """Return the time from power until a node's dockerd answers."""
-        return _first(self.written_boot_time(name), DEFAULT_BOOT)
+        """Return the time from power-on until a node's dockerd responds."""
+        return _first_not_none(self.get_explicit_boot_time(name), DEFAULT_BOOT)
 
-    def written_boot_time(self, name: str) -> Duration | None:
-        """Return `boot_time` if the scenario sets it."""
+    def get_explicit_boot_time(self, name: str) -> Duration | None:
+        """Return a node's boot time if the scenario sets it explicitly; otherwise return None."""
         own = self.nodes.get(name, _PLAIN_NODE).boot
         return self.node.boot if own is None else own
 
-    def _description(self, name: str, settings: NodeSettings) -> NodeDescription:
-        cpus = _first(settings.cpus, self.node.cpus, DEFAULT_CPUS)
-        memory = _first(settings.memory, self.node.memory, DEFAULT_MEMORY)
+    def _build_node_description(self, name: str, settings: NodeSettings) -> NodeDescription:
+        cpus = _first_not_none(settings.cpus, self.node.cpus, DEFAULT_CPUS)
+        memory = _first_not_none(settings.memory, self.node.memory, DEFAULT_MEMORY)
         platform, hostname = settings.platform or Platform(), settings.hostname or name
         return NodeDescription(
             hostname=hostname,
             os=platform.os,
             architecture=platform.architecture,
-            resources=Resources(cpus, memory, _generic(settings.generic)),
+            resources=Resources(cpus, memory, _build_generic_resources(settings.generic)),
             engine_version=release(self.engine),
             engine_labels=labels(dict(settings.engine_labels)),
             plugins=self.plugins,
@@ -481,15 +514,17 @@ class Cluster(FrozenModel):
         )
 
 
-def _first(*values: int | None) -> int:
+def _first_not_none(*values: int | None) -> int:
     return next(value for value in values if value is not None)
 
 
-def _generic(kinds: Mapping[str, int | tuple[str, ...]]) -> tuple[GenericResource, ...]:
-    found: list[GenericResource] = []
+def _build_generic_resources(
+    kinds: Mapping[str, int | tuple[str, ...]],
+) -> tuple[GenericResource, ...]:
+    resources: list[GenericResource] = []
     for kind, amount in kinds.items():
         if isinstance(amount, int):
-            found.append(GenericResource(kind, count=amount))
+            resources.append(GenericResource(kind, count=amount))
         else:
-            found.extend(GenericResource(kind, value=name) for name in amount)
-    return tuple(found)
+            resources.extend(GenericResource(kind, value=name) for name in amount)
+    return tuple(resources)

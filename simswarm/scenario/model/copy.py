@@ -1,4 +1,4 @@
-"""The state of a real swarm with which a scenario begins; `init --from-swarm` writes it."""
+"""Models for the `copy` section: a real swarm's state, as captured by `init --from-swarm`."""
 
 import re
 from collections.abc import Mapping
@@ -8,32 +8,38 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from simswarm.scenario.grammar.durations import Spread
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, text_of
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    describe_value,
+    get_source_text,
+    invalid,
+)
 from simswarm.scenario.grammar.quantities import Flag, Text
-from simswarm.scenario.host_names import strip_encoded_hosts
+from simswarm.scenario.host_names import strip_host_name_hashes
 from simswarm.scenario.model.images import Create, Exit, Healthy, ImageBehaviour, Listen, Start
 from simswarm.swarm.model.secrets_configs import FINGERPRINT_LENGTH, fingerprint
 
 UNKNOWN_SECRET = b"The content of this secret is unknown.\n"
-"""The content of the file that stands for the secrets of a copy."""
-MOST_TASKS = 150
-"""The tasks of a service that can be placed; one write to the store holds them all."""
+"""The placeholder content for the secrets of a copied swarm."""
+MAX_PLACED_TASKS = 150
+"""The maximum number of pre-placed tasks per service; all must fit in one store write."""
 HIDDEN_PREFIX = "hidden-"
 _HIDDEN = re.compile(f"{HIDDEN_PREFIX}([0-9a-f]{{{FINGERPRINT_LENGTH}}})")
 
 
-def hidden(value: bytes) -> str:
-    """Return the text that a copy has in place of a config's content."""
+def redact_config_content(value: bytes) -> str:
+    """Return the placeholder that replaces a config's content in a copied swarm."""
     return HIDDEN_PREFIX + fingerprint(value)
 
 
-def hidden_fingerprint(text: str) -> str | None:
-    """Return the fingerprint of a hidden config or variable; None for any other text."""
-    found = _HIDDEN.fullmatch(strip_encoded_hosts(text))
-    return found and found[1]
+def extract_fingerprint(text: str) -> str | None:
+    """Return the fingerprint in a redacted config or variable, or None for any other string."""
+    parsed = _HIDDEN.fullmatch(strip_host_name_hashes(text))
+    return None if parsed is None else parsed[1]
 
 
-def _tasks(value: object) -> Mapping[int, str]:
+def _parse_task_placements(value: object) -> Mapping[int, str]:
     if isinstance(value, list | tuple):
         value = dict(enumerate(value, 1))
     if not isinstance(value, Mapping) or not all(
@@ -41,32 +47,42 @@ def _tasks(value: object) -> Mapping[int, str]:
         for slot, node in value.items()
     ):
         hint = "[w1, w2] for the slots 1 and 2, or {1: w1, 3: w2}"
-        raise invalid("E103", f"expected the nodes of tasks, found {describe(value)}", hint)
-    if len(value) > MOST_TASKS:
-        hint = "leave the others to the scheduler"
-        raise invalid("E105", f"at most {MOST_TASKS} tasks can be placed, found {len(value)}", hint)
+        raise invalid(
+            "E103", f"expected a list or mapping of nodes, found {describe_value(value)}", hint
+        )
+    if len(value) > MAX_PLACED_TASKS:
+        hint = "list fewer tasks; the scheduler places the rest"
+        raise invalid(
+            "E105", f"at most {MAX_PLACED_TASKS} tasks can be placed, found {len(value)}", hint
+        )
     return dict(sorted((int(slot), node) for slot, node in value.items()))
 
 
-def write_tasks(tasks: Mapping[int, str]) -> Any:
-    """Write the nodes of tasks: as a list, unless a slot is missing."""
+def serialize_task_placements(tasks: Mapping[int, str]) -> Any:
+    """Format task placements as a list of nodes, or as a mapping if the slots have gaps."""
     if list(tasks) == list(range(1, len(tasks) + 1)):
         return list(tasks.values())
     return {str(slot): node for slot, node in tasks.items()}
 
 
-def _address(value: object) -> str:
+def _parse_address(value: object) -> str:
     try:
-        return str(ip_address(text_of(value)))
+        return str(ip_address(get_source_text(value)))
     except ValueError:
-        raise invalid("E110", f"{describe(value)} is no address", "such as 192.0.2.7") from None
+        raise invalid(
+            "E110", f"{describe_value(value)} is not an IP address", "such as 192.0.2.7"
+        ) from None
 
 
 Tasks = Annotated[
     Mapping[int, str],
-    CustomSyntax(_tasks, write_tasks, {"type": ["array", "object"], "examples": [["w1", "w2"]]}),
+    CustomSyntax(
+        _parse_task_placements,
+        serialize_task_placements,
+        {"type": ["array", "object"], "examples": [["w1", "w2"]]},
+    ),
 ]
-Address = Annotated[str, CustomSyntax(_address, None, {"type": "string"})]
+Address = Annotated[str, CustomSyntax(_parse_address, None, {"type": "string"})]
 
 
 class CopiedNode(FrozenModel):
@@ -74,15 +90,18 @@ class CopiedNode(FrozenModel):
 
     id: Text | None = None
     address: Address | None = None
-    """Constraints on `node.id` and `node.ip` that name these values mean this node."""
+    """The real IP address. `node.ip` and `node.id` constraints on the real values select this node.
+    """
     availability: Literal["active", "pause", "drain"] = "active"
     down: Flag = False
 
 
 class CopiedService(FrozenModel):
-    """A service of the real swarm. The keys after `tasks` are those of `images`, which take
-    precedence. Failures, except of `create`, last until the service gets another image or
-    command."""
+    """A service of the real swarm.
+
+    The keys other than `tasks` are the same as under `images`, whose entries take precedence.
+    Failures, except of `create`, last until the service gets another image or command.
+    """
 
     tasks: Tasks | None = None
     """The node of each task that runs, by slot. `begin: converged` waits only for these."""
@@ -95,20 +114,20 @@ class CopiedService(FrozenModel):
 
     @property
     def ends(self) -> bool:
-        """True if its tasks fail, or exit by themselves."""
+        """True if the service's tasks fail, or exit by themselves."""
         return (
             self.exit is not None or self.healthy == "never" or "fail" in (self.create, self.start)
         )
 
-    def behaviour(self, image: ImageBehaviour) -> ImageBehaviour:
-        """Add what is known of the service to the settings that aren't written for its image."""
+    def apply_observed_behaviour(self, image: ImageBehaviour) -> ImageBehaviour:
+        """Return the image's behavior, with defaults overridden by the real service's behavior."""
         known = {key: value for key, value in self if key != "tasks" and value is not None}
         written = image.model_dump(exclude_defaults=True)
         return image.model_copy(update={key: known[key] for key in known if key not in written})
 
 
 class Copy(FrozenModel):
-    """The parts of a real swarm's state that neither `cluster` nor a stack file describes."""
+    """The `copy` section: state captured from a real swarm, such as node ids and task placement."""
 
     nodes: Mapping[Text, CopiedNode] = Field(default_factory=dict)
     services: Mapping[Text, CopiedService] = Field(default_factory=dict)

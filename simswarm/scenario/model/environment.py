@@ -1,20 +1,20 @@
-"""The variables of stack files: `${TAG}` has its value from the scenario or the command line.
+"""Models the variables, such as `${TAG}`, that a scenario or command line passes to stack files.
 
     env: {TAG: 1.27}     env_file: ./production.env     simswarm run … --env TAG=1.28
 
-A secret's value must not get into a bundle. So a simulation replaces it by its fingerprint, and
-runs on that: `DB_PASSWORD` is `5f2a91` in the run, and `{sha256: 5f2a91}` in the locked scenario,
-which gives the same run again. Only live runs use the real value.
+A secret's value must not leak into a bundle, so a simulation replaces it with its fingerprint:
+`DB_PASSWORD` is `5f2a91` in the run, and `{sha256: 5f2a91}` in the locked scenario, which
+reproduces the run. Only live runs use the real value.
 
-Not here: replacing variables in a stack file (`compose/variables.py`), values that only look like
-secrets and that a stack needs (`loading/variables.py`).
+Interpolation is implemented in `compose/variables.py`. Values that only look like secrets, and that
+a stack needs, are handled in `loading/variables.py`.
 """
 
 import re
 from functools import partial
 from typing import Annotated
 
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
+from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, get_source_text, invalid
 from simswarm.scenario.redaction import redact
 from simswarm.swarm.base.values import Value
 
@@ -26,15 +26,15 @@ _HARMLESS = re.compile(
     r"[^A-Z](FILE|PATH|DIR|NAME|USER|VERSION|HOST|PORT|TTL|EXPIRY|LENGTH|SIZE|COUNT|TYPE|ALGORITHM"
     r"|IMAGE|TAG|REPLICAS|MEMORY|CPUS|LIMIT|TIMEOUT|INTERVAL)$"
 )
-"""Endings that say what else a variable holds: `TOKEN_TTL`, `DB_PASSWORD_FILE`."""
+"""Name suffixes of variables that are not secrets themselves: `TOKEN_TTL`, `DB_PASSWORD_FILE`."""
 _PASSWORD = re.compile(r"(PASS(W(OR)?D|PHRASE)?|[^A-Z]PWD?)[0-9]*$")
-_SHELL_FOLDERS = ("PWD", "OLDPWD")
-"""Every shell sets these to a folder, so they can't carry a password to docker."""
+_SHELL_DIRECTORIES = ("PWD", "OLDPWD")
+"""Standard shell variables that hold a directory path, and must not be mistaken for passwords."""
 _SWITCHES = ("true", "false", "yes", "no", "on", "off", "0", "1")
 _PRIVATE = re.compile(
     r"://[^/\s:@]*:[^/\s@]+@|^[\w.-]+:\S+@(?!sha\d+:)|(?i:password|pwd)=\S|PRIVATE KEY-----"
 )
-"""A URL or connection string with a password, or a key."""
+"""Matches values that contain credentials: a key, or a URL or connection string with a password."""
 _TOKEN = re.compile(
     r"\b(gh[opsur]_|github_pat_|glpat-|dckr_pat_|[rs]k_(live|test)_|xox[abps]-|AKIA|eyJ)[\w-]{8}"
     r"|://[\w-]{16,}@|[?&;]\w{0,20}(?i:token|secret|key|sig)=\S"
@@ -45,7 +45,7 @@ _GENERATED = re.compile(r"(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9])(?!~?/)[^\s.:]{10,}|[
 _IDENTIFIER = re.compile(
     r"[^A-Z](ID|SHA[0-9]*|DIGEST|COMMIT|REVISION|NODE|HOSTNAME|LABEL|ZONE|NETWORK|VOLUME)$"
 )
-"""Endings of variables whose values may look generated, but are public."""
+"""Matches the name suffixes of variables that hold public, but random-looking, identifiers."""
 _LINE = re.compile(
     r"""[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*=[ \t]*
     (?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>(?:[^\s#]|[^\S\n]+(?!\#)[^\s]|\#)*))
@@ -57,15 +57,15 @@ _ESCAPES = {"n": "\n", "r": "\r", "t": "\t"}
 
 
 class Variable(Value, frozen=True):
-    """The value of a variable, or what stands for it."""
+    """The value of a variable, or the fingerprint that replaces it."""
 
     value: str
     sha256: str = ""
-    """The fingerprints of a secret and of its hosts, which replace it in a locked scenario."""
+    """The hashes that replace a secret value, and the host names in it, in a locked scenario."""
 
     @property
     def is_hidden(self) -> bool:
-        """True if the fingerprint has replaced the value."""
+        """True if the variable is a secret whose value has been replaced by its fingerprint."""
         return self.sha256 != "" and self.value == self.sha256
 
 
@@ -73,89 +73,94 @@ def is_secret(name: str, value: str) -> bool:
     """Return True if a variable seems to hold a secret, by its name or its value."""
     if _PRIVATE.search(value) or _TOKEN.search(value):
         return True
-    if value.lower() in ("", *_SWITCHES) or (name in _SHELL_FOLDERS and value.startswith("/")):
+    if value.lower() in ("", *_SWITCHES) or (name in _SHELL_DIRECTORIES and value.startswith("/")):
         return False
     return _SECRET.search(name.upper()) is not None and _HARMLESS.search(name.upper()) is None
 
 
-def looks_generated(name: str, value: str) -> bool:
-    """Return True if a value looks like a generated key, and its name doesn't explain that."""
+def looks_like_generated_secret(name: str, value: str) -> bool:
+    """Return True if a variable's value looks like a randomly generated password or key.
+
+    Variables whose names indicate a harmless value or a public identifier are excluded.
+    """
     is_explained = any(endings.search(f"_{name.upper()}") for endings in (_HARMLESS, _IDENTIFIER))
     return not is_explained and _GENERATED.fullmatch(value) is not None
 
 
 def is_password(name: str, value: str, *, is_passed_on: bool) -> bool:
-    """Return True if a variable that seems to hold a secret can hardly hold anything else.
+    """Return True if a variable that looks like a secret is almost certainly a password.
 
-    `is_passed_on`: a stack also hands the value to a container or a driver, as it does a password.
+    `is_passed_on` is True if a stack also passes the value to a container or a driver.
     """
     is_named = _PASSWORD.search(name.upper()) is not None
     return (is_named and is_passed_on) or _PRIVATE.search(value) is not None
 
 
 def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Variable:
-    """Read the value of a variable in a scenario or in a file of variables.
+    """Parse the value of a variable from a scenario or an env file, redacting secrets.
 
     Args:
-        name: The variable's name, which tells if it is a secret.
-        value: A text, number or boolean; `{sha256: …}` in locked scenarios.
-        keep_secrets: Keep the values of secrets, for a live run.
+        name: The variable's name, used to detect secrets.
+        value: A string, number or boolean, or `{sha256: …}` in locked scenarios.
+        keep_secrets: If True, keep the values of secrets, for a live run.
     """
     match value:
         case Variable():
             return value
-        case {"sha256": shown, **others} if not others:
-            return Variable(text_of(shown), text_of(shown))
+        case {"sha256": digest, **others} if not others:
+            return Variable(get_source_text(digest), get_source_text(digest))
         case bool():
             text = str(value).lower()
         case str() | int() | float():
-            text = text_of(value)
+            text = get_source_text(value)
         case _:
             hint = '"" is an empty value' if value is None else ""
-            message = f"the value of a variable is a text, not {describe(value)}"
+            message = f"the value of a variable must be a string, not {describe_value(value)}"
             raise invalid("E103", message, hint)
     if not is_secret(name, text):
         return Variable(text)
-    shown = redact(name, text.encode())
-    return Variable(text if keep_secrets else shown, shown)
+    digest = redact(name, text.encode())
+    return Variable(text if keep_secrets else digest, digest)
 
 
-class BadLine(ValueError):
-    """A line of a file of variables that can't be read."""
+class EnvFileSyntaxError(ValueError):
+    """A syntax error in a line of an env file."""
 
 
 def parse_env_file(text: str) -> dict[str, str]:
-    """Read variables as a shell reads `NAME=value`: with `export`, quotes and comments.
+    """Parse `NAME=value` lines in shell syntax, including `export`, quotes and comments.
 
     Raises:
-        BadLine: a line is something else.
+        EnvFileSyntaxError: A line is not an assignment, a comment or blank.
     """
-    found: dict[str, str] = {}
+    variables: dict[str, str] = {}
     position = 0
     while position < len(text):
         blank = _BLANK.match(text, position)
         line = blank or _LINE.match(text, position)
         if line is None:
             number = text.count("\n", 0, position) + 1
-            raise BadLine(f"line {number} is not NAME=value")
+            raise EnvFileSyntaxError(f"line {number} is not NAME=value")
         if blank is None:
             quoted = line["quoted"]
             if quoted is not None:
                 quoted = re.sub(r"\\(.)", lambda at: _ESCAPES.get(at[1], at[1]), quoted)
             parts = (line["literal"], quoted, line["plain"])
-            found[line["name"]] = next(part for part in parts if part is not None)
+            variables[line["name"]] = next(part for part in parts if part is not None)
         position = line.end()
-    return found
+    return variables
 
 
-def _write(value: Variable) -> object:
+def _serialize_variable(value: Variable) -> object:
     return {"sha256": value.sha256} if value.sha256 else value.value
 
 
 VariableField = Annotated[
     Variable,
     CustomSyntax(
-        partial(read_variable, ""), _write, {"type": ["string", "number", "boolean", "object"]}
+        partial(read_variable, ""),
+        _serialize_variable,
+        {"type": ["string", "number", "boolean", "object"]},
     ),
 ]
-"""A field that holds the value of a variable."""
+"""The field type for the value of a variable."""

@@ -1,7 +1,7 @@
-"""An event: one trigger, one action, perhaps an id and a time after which it is undone.
+"""The model of a scenario event: a trigger, an action, and optionally an id and a duration.
 
-In the file trigger and action are keys of the event; `Event.trigger` and `Event.action` give the
-one that is there as a member of a closed union.
+In the file, the trigger and the action are keys of the event. `Event.trigger` and `Event.action`
+return whichever key is set, as a member of a closed union.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,23 +23,23 @@ from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
 from simswarm.scenario.grammar.quantities import Flag, Positive
 from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.model import actions
-from simswarm.scenario.model.origin import Located
+from simswarm.scenario.model.origin import SourceLocatedModel
 from simswarm.swarm.base.time import MILLISECOND
 
 SHORTEST = MILLISECOND
-"""The shortest period of an event. Shorter ones would keep a run at its first moment."""
+"""The minimum period of a repeating event; a shorter period would stall the run."""
 TRIGGERS = ("at", "after", "every", "when")
 
 
-def _shape(schema: JsonSchema) -> None:
-    """Tell editors that there is one trigger and one action."""
+def _add_schema_constraints(schema: JsonSchema) -> None:
+    """Add the JSON Schema rule that an event has exactly one trigger and one action."""
     schema["allOf"] = [
         {"oneOf": [{"required": [key]} for key in keys]} for keys in (TRIGGERS, ACTIONS)
     ]
 
 
 class Every(ShorthandModel):
-    """Again and again. The first time is one period after `start`."""
+    """A periodic trigger. It first fires one period after `start`."""
 
     short: ClassVar[str] = "period"
     period: Spread
@@ -49,30 +49,30 @@ class Every(ShorthandModel):
 
     @field_validator("period")
     @classmethod
-    def _is_no_flood(cls, period: Distribution) -> Distribution:
+    def _check_minimum_period(cls, period: Distribution) -> Distribution:
         match period:
             case Fixed(typical) | Uniform(high=typical) | Quantiles(p50=typical):
                 if typical < SHORTEST:
-                    raise invalid("E105", "an event repeats every millisecond at most")
+                    raise invalid("E105", "the period of an event must be at least 1ms")
         return period
 
 
 Trigger: TypeAlias = At | AfterEvent | Every | Condition
 
 
-class Event(Located):
-    """Something that happens in a run."""
+class Event(SourceLocatedModel):
+    """An event in a scenario's timeline: one trigger and one action."""
 
-    model_config = ConfigDict(json_schema_extra=_shape)
+    model_config = ConfigDict(json_schema_extra=_add_schema_constraints)
 
     id: EventId | None = None
-    """Names the event: in `after`, `during`, `heal`, in marks and grid paths."""
+    """The name by which `after`, `during`, `heal`, marks and grid paths refer to the event."""
     at: Span | None = None
-    """Fires this time after the swarm is up, or with `begin: converged` has converged."""
+    """Fires at this time after the swarm is up, or with `begin: converged`, after it converges."""
     after: After | None = None
     """Fires after another event: `ID [+ DURATION]`."""
     every: Every | None = None
-    """Fires again and again."""
+    """Fires periodically."""
     when: ConditionField | None = None
     """Fires once, when the condition turns from false to true."""
     undo_after: Annotated[Span | None, Field(alias="for")] = None
@@ -118,32 +118,30 @@ class Event(Located):
 
     @model_validator(mode="before")
     @classmethod
-    def _one_of_each(cls, data: object) -> object:
+    def _check_trigger_and_action(cls, data: object) -> object:
         if not isinstance(data, Mapping):
             return data
-        for keys, thing in ((TRIGGERS, "trigger"), (ACTIONS, "action")):
-            found = [key for key in data if key in keys]
-            if len(found) > 1:
-                listed = " and ".join(found)
-                hint = "make them two events"
-                raise invalid("E110", f"one {thing} per event, found {listed}: {hint}")
-            if not found:
+        for keys, role in ((TRIGGERS, "trigger"), (ACTIONS, "action")):
+            present = [key for key in data if key in keys]
+            if len(present) > 1:
+                listed = " and ".join(present)
+                hint = "split the event into two"
+                raise invalid("E110", f"expected one {role} per event, found {listed}: {hint}")
+            if not present:
                 valid = [field.alias or name for name, field in cls.model_fields.items()]
-                raise explain_missing_choice(f"an event needs one {thing}", keys, data, valid)
-            if data[found[0]] is None:
-                raise invalid("E103", f"'{found[0]}' has no value", key=found[0])
+                raise explain_missing_choice(f"an event needs one {role}", keys, data, valid)
+            if data[present[0]] is None:
+                raise invalid("E103", f"'{present[0]}' has no value", key=present[0])
         return data
 
     @model_validator(mode="after")
-    def _can_be_undone(self) -> Self:
+    def _check_action_is_reversible(self) -> Self:
         if self.undo_after is not None and not self.action.properties.can_undo:
-            hint = "for undoes faults, drain, pause_node and image"
-            raise invalid("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")
+            hint = "'for' applies only to faults, drain, pause_node and image"
+            raise invalid("E124", f"'{self.verb}' can't be reverted with 'for'", hint, key="for")
         if self.undo_after is not None and self.registry is not None and not self.registry.down:
-            hint = "write registry: {down: true}, or leave out for"
-            raise invalid(
-                "E124", "only an outage of the registry ends after a time", hint, key="for"
-            )
+            hint = "write registry: {down: true}, or remove the key 'for'"
+            raise invalid("E124", "'for' applies only to a registry outage", hint, key="for")
         return self
 
     @property
@@ -152,17 +150,17 @@ class Event(Located):
         if self.at is not None:
             return At(self.at)
         trigger = self.after or self.every or self.when
-        assert trigger is not None, "an event has a trigger"
+        assert trigger is not None, "expected one of the triggers at, after, every or when"
         return trigger
 
     @property
     def is_endless(self) -> bool:
-        """True if it repeats for ever."""
+        """True if the event repeats indefinitely."""
         return self.every is not None and self.every.until is None and self.every.times is None
 
     @property
     def verb(self) -> str:
-        """The key of its action."""
+        """The key of the event's action, such as `crash`."""
         return next(key for key in ACTIONS if getattr(self, key) is not None)
 
     @property
@@ -173,7 +171,7 @@ class Event(Located):
 
     @property
     def raft_only_key(self) -> str | None:
-        """The event's first key that works only where Raft runs alone, not in a whole swarm."""
+        """The event's first key that is supported only in Raft-only runs, or None."""
         if self.action.properties.runs == "raft_only":
             return self.verb
         for part, names in (
@@ -191,7 +189,7 @@ ACTIONS = tuple(
 )
 
 
-def select_verbs(predicate: Callable[[actions.Properties], bool]) -> tuple[str, ...]:
+def filter_action_keys(predicate: Callable[[actions.Properties], bool]) -> tuple[str, ...]:
     """Return the keys of the actions whose properties satisfy `predicate`."""
     classes = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
     return tuple(verb for verb in ACTIONS if predicate(classes[verb].properties))

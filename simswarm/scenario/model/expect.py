@@ -1,13 +1,13 @@
 """Defines the expectations of a scenario, one class for each kind.
 
-Typed kinds hold their window inside (`converged: {after: crash, within: 60s}`); the four free
-forms are conditions with `after`, `within` and `during` beside them. `Expectation.check` gives
-the one that is there as a member of a closed union.
+Typed kinds contain their time window (`converged: {after: crash, within: 60s}`). The four condition
+kinds (`always`, `never`, `eventually`, `at_end`) take `after`, `within` and `during` as sibling
+keys. `Expectation.check` returns whichever kind is set, as a member of a closed union.
 
-    at a moment, to be reached:  after M, within D   (default: from 0, to the end)
-    over a window, to hold:      during W            (default: the whole run)
+    must be reached by a deadline:  after M, within D   (default: from 0, to the end)
+    must hold over a window:        during W            (default: the entire run)
 
-Not here: judging them (`runner/expectations/`).
+Expectations are evaluated in `runner/expectations/`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,13 +24,13 @@ from simswarm.scenario.grammar.moments import (
     MomentField,
     Window,
     WindowField,
-    write_moment,
-    write_window,
+    serialize_moment,
+    serialize_window,
 )
 from simswarm.scenario.grammar.quantities import Count, CountOrShare, Text
 from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.grammar.targets import Targets
-from simswarm.scenario.model.origin import Located
+from simswarm.scenario.model.origin import SourceLocatedModel
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 
@@ -48,26 +48,26 @@ Witness: TypeAlias = Literal["managers", "engines"]
 """The source of a task's state: the managers' committed state, or the engines' containers."""
 
 
-class Reached(FrozenModel):
-    """Base: to be reached within a time after a moment."""
+class DeadlineExpectation(FrozenModel):
+    """Base class of expectations that must be met within a deadline after a point in time."""
 
     after: MomentField | None = None
-    """Default: the moment the swarm is up."""
+    """The time from which the deadline is measured; default: the start of the scenario."""
     within: Span | None = None
-    """Default: until the end of the run."""
+    """The deadline; default: the end of the run."""
 
 
-class Converged(ShorthandModel, Reached):
-    """The services (default: all) have what they should have, and stay so."""
+class Converged(ShorthandModel, DeadlineExpectation):
+    """Expects the services (default: all) to reach their desired state, and to remain in it."""
 
     short: ClassVar[str] = "service"
     service: Many[Text] | None = None
     stable: Span | None = None
-    """The time that it must stay so; default: the longest `monitor` of the services."""
+    """The time for which they must stay converged; default: the services' longest `monitor`."""
 
 
-class LeaderElected(ShorthandModel, Reached):
-    """There is a leader again."""
+class LeaderElected(ShorthandModel, DeadlineExpectation):
+    """Expects the managers to elect a leader."""
 
     short: ClassVar[str] = "within"
 
@@ -82,59 +82,60 @@ class Latency(FrozenModel):
 
     @property
     def limits(self) -> dict[int, Duration]:
-        """The limits by percentage of the requests."""
-        found = {50: self.p50, 90: self.p90, 95: self.p95, 99: self.p99}
-        return {percent: limit for percent, limit in found.items() if limit is not None}
+        """The latency limits, keyed by percentile."""
+        by_percentile = {50: self.p50, 90: self.p90, 95: self.p95, 99: self.p99}
+        return {percent: limit for percent, limit in by_percentile.items() if limit is not None}
 
 
 class Availability(ShorthandModel):
-    """A service has containers that answer, and the requests of each flow to it succeed."""
+    """Expects a service to have responsive containers, and the requests to it to succeed."""
 
     short: ClassVar[str] = "service"
     service: Text | None = None
-    """May be left out with `flow`; then only that flow's requests count as downtime."""
+    """The service. It may be omitted with `flow`; then only that flow determines downtime."""
     flow: Text | None = None
-    """The name of one flow of `traffic`; default: each flow to the service, by itself."""
+    """The name of a flow in `traffic`; default: every flow to the service, checked separately."""
     min: CountOrShare | None = None
-    """Fewest tasks that must run and be healthy: a number, or a share of the desired tasks."""
+    """The minimum number of running, healthy tasks, or a percentage of the desired tasks."""
     max_downtime: Span | None = None
-    """Longest time without a healthy, listening container, or in which a flow's requests all
-    fail."""
+    """The maximum time without a healthy, listening container, or in which all requests of a flow
+    fail.
+    """
     failed_requests: CountOrShare | None = None
-    """Most requests of a flow that may fail: a number, or a share such as 0.1%."""
+    """The maximum number of failed requests per flow, or a percentage such as 0.1%."""
     broken_connections: Count | None = None
-    """Most kept connections of a flow that may break."""
+    """The maximum number of broken persistent connections per flow."""
     latency: Latency | None = None
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_subject(self) -> Self:
+    def _require_service_or_flow(self) -> Self:
         if self.service is None and self.flow is None:
-            raise invalid("E102", "availability needs a service or a flow")
+            raise invalid("E102", "an 'availability' expectation requires 'service' or 'flow'")
         return self
 
     @property
     def measures_downtime(self) -> bool:
-        """True if `max_downtime` is the only limit; any other limit is measured instead."""
+        """True if the reported metric is downtime, because `max_downtime` is the only limit."""
         return self.max_downtime is not None and self.min is None and not self.has_request_limits
 
     @property
     def has_request_limits(self) -> bool:
-        """True if it has a limit that only requests can measure."""
+        """True if a limit on failed requests, broken connections or latency is set."""
         limits = self.failed_requests, self.broken_connections, self.latency
         return any(limit is not None for limit in limits)
 
 
 class DataKept(ShorthandModel):
-    """No task of a service starts without the volumes that its predecessor wrote to."""
+    """Expects each new task of a service to see the volume data written by the task it replaces."""
 
     short: ClassVar[str] = "service"
     service: Text
     during: WindowField | None = None
 
 
-class Running(Reached):
-    """A number of running tasks of a service: reached (`after`, `within`) or held (`during`)."""
+class Running(DeadlineExpectation):
+    """Expects a given number of running tasks of a service, by a deadline or during a window."""
 
     service: Text
     at_least: Count | None = None
@@ -146,47 +147,51 @@ class Running(Reached):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_number(self) -> Self:
+    def _check_has_limit(self) -> Self:
         if self.at_least is None and self.at_most is None and self.exactly is None:
-            raise invalid("E102", "running needs at_least, at_most or exactly")
+            raise invalid(
+                "E102", "a 'running' expectation requires 'at_least', 'at_most' or 'exactly'"
+            )
         return self
 
 
-class Spread(Reached):
-    """Running tasks are spread evenly."""
+class Spread(DeadlineExpectation):
+    """Expects a service's running tasks to be spread evenly."""
 
     service: Text
     by: Text = "zone"
-    """`zone`, `node`, or `labels.KEY`."""
+    """The grouping of nodes: `zone`, `node`, or `labels.KEY`."""
     max_difference: Count = 1
-    """Most running tasks that one value may have more than another."""
+    """The maximum difference in running tasks between any two groups."""
     seen_by: Witness = "managers"
     during: WindowField | None = None
 
 
-class UpdateReaches(Reached):
-    """The update of a service comes to a state."""
+class UpdateReaches(DeadlineExpectation):
+    """Expects a service's update to reach the given state."""
 
     service: Text
     state: UpdateStateName
 
 
 class Raft(FrozenModel):
-    """Maxima of what may go wrong in Raft."""
+    """Expects at most the given numbers of leader changes and lost committed entries."""
 
     leader_changes: Count | None = None
     committed_lost: Count | None = None
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_number(self) -> Self:
+    def _check_has_limit(self) -> Self:
         if self.leader_changes is None and self.committed_lost is None:
-            raise invalid("E102", "raft needs leader_changes or committed_lost")
+            raise invalid(
+                "E102", "a 'raft' expectation requires 'leader_changes' or 'committed_lost'"
+            )
         return self
 
 
-class Placement(Reached):
-    """The running tasks of a service are only on some nodes, or on none of them."""
+class Placement(DeadlineExpectation):
+    """Expects a service's tasks to run `only` on, or `never` on, the given nodes."""
 
     service: Text
     only: Targets | None = None
@@ -195,14 +200,14 @@ class Placement(Reached):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_place(self) -> Self:
+    def _check_has_nodes(self) -> Self:
         if self.only is None and self.never is None:
-            raise invalid("E102", "placement needs only or never")
+            raise invalid("E102", "a 'placement' expectation requires the key 'only' or 'never'")
         return self
 
 
 class Exposure(FrozenModel):
-    """On which nodes a secret or config is known: nowhere but on these."""
+    """Expects a secret or config to be present only on the given nodes."""
 
     secret: Text | None = None
     config: Text | None = None
@@ -210,28 +215,28 @@ class Exposure(FrozenModel):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _is_about_one(self) -> Self:
+    def _require_either_secret_or_config(self) -> Self:
         if (self.secret is None) == (self.config is None):
-            raise invalid("E102", "exposure needs a secret or a config")
+            raise invalid("E102", "an 'exposure' expectation requires either 'secret' or 'config'")
         return self
 
 
 class Always(Value, frozen=True):
-    """The condition holds at every step of the window."""
+    """Expects a condition to hold at every step of a time window."""
 
     condition: Condition
     during: Window | None
 
 
 class Never(Value, frozen=True):
-    """The condition holds at no step of the window."""
+    """Expects a condition to be false at every step of a time window."""
 
     condition: Condition
     during: Window | None
 
 
 class Eventually(Value, frozen=True):
-    """The condition holds at some step in time."""
+    """Expects a condition to hold at least once before a deadline."""
 
     condition: Condition
     after: Moment | None
@@ -253,7 +258,7 @@ Check: TypeAlias = (
     | Never
     | Eventually
 )
-_BESIDE = {
+_SIBLING_KEYS = {
     "always": ("during",),
     "never": ("during",),
     "eventually": ("after", "within"),
@@ -261,15 +266,15 @@ _BESIDE = {
 }
 
 
-def _shape(schema: JsonSchema) -> None:
-    """Tell editors that there is one kind."""
+def _add_schema_constraints(schema: JsonSchema) -> None:
+    """Add the JSON Schema rule that an expectation has exactly one kind."""
     schema["oneOf"] = [{"required": [key]} for key in KINDS]
 
 
-class Expectation(Located):
-    """One thing that is expected of the run."""
+class Expectation(SourceLocatedModel):
+    """An assertion about the run. Exactly one kind of expectation must be set."""
 
-    model_config = ConfigDict(json_schema_extra=_shape)
+    model_config = ConfigDict(json_schema_extra=_add_schema_constraints)
 
     name: Text | None = None
     converged: Converged | None = None
@@ -292,32 +297,40 @@ class Expectation(Located):
 
     @model_validator(mode="before")
     @classmethod
-    def _one_kind(cls, data: object) -> object:
+    def _check_single_kind(cls, data: object) -> object:
         if not isinstance(data, Mapping):
             return data
-        found = [key for key in data if key in KINDS]
-        if len(found) > 1:
-            listed = " and ".join(found)
-            raise invalid("E110", f"one kind per expectation, found {listed}: make them two")
-        if not found:
-            message = "an expectation needs one kind"
+        kinds = [key for key in data if key in KINDS]
+        if len(kinds) > 1:
+            listed = " and ".join(kinds)
+            raise invalid(
+                "E110",
+                f"expected one kind per expectation, found {listed}; use separate expectations",
+            )
+        if not kinds:
+            message = "an expectation must specify which check to perform"
             raise explain_missing_choice(message, KINDS, data, cls.model_fields)
-        kind = found[0]
+        kind = kinds[0]
         if data[kind] is None:
             raise invalid("E103", f"'{kind}' has no value", key=kind)
         for key in ("after", "within", "during"):
-            if key in data and key not in _BESIDE.get(kind, ()):
-                raise invalid("E125", f"'{key}' has no meaning here", _belongs(kind, key), key=key)
+            if key in data and key not in _SIBLING_KEYS.get(kind, ()):
+                raise invalid(
+                    "E125",
+                    f"'{key}' is not allowed here",
+                    _suggest_key_position(kind, key),
+                    key=key,
+                )
         return data
 
     @property
     def kind(self) -> str:
-        """The key of what is expected."""
+        """The key of the expectation's kind, such as `converged`."""
         return next(key for key in KINDS if getattr(self, key) is not None)
 
     @property
     def check(self) -> Check:
-        """The expectation's content."""
+        """The kind-specific check that this expectation defines, such as a `Converged` object."""
         if self.always is not None:
             return Always(self.always, self.during)
         if self.never is not None:
@@ -335,14 +348,14 @@ KINDS = tuple(
 )
 
 
-def _belongs(kind: str, key: str) -> str:
-    if kind not in _BESIDE:
-        return f"write it inside: {kind}: {{{key}: …}}"
-    return f"{kind} takes {', '.join(_BESIDE[kind]) or 'nothing beside it'}"
+def _suggest_key_position(kind: str, key: str) -> str:
+    if kind not in _SIBLING_KEYS:
+        return f"nest the key: {kind}: {{{key}: …}}"
+    return f"{kind} takes {', '.join(_SIBLING_KEYS[kind]) or 'no other keys'}"
 
 
 class Bounds(Value, frozen=True):
-    """The limits of a number."""
+    """Optional inclusive lower and upper bounds for an integer."""
 
     low: int | None = None
     high: int | None = None
@@ -353,10 +366,10 @@ class Bounds(Value, frozen=True):
 
     def margin(self, value: int) -> int:
         """Return the distance of a value from the nearest limit; negative outside."""
-        room = [value - self.low] if self.low is not None else []
+        distances = [value - self.low] if self.low is not None else []
         if self.high is not None:
-            room.append(self.high - value)
-        return min(room, default=0)
+            distances.append(self.high - value)
+        return min(distances, default=0)
 
     def __str__(self) -> str:
         if self.low == self.high:
@@ -368,50 +381,54 @@ class Bounds(Value, frozen=True):
         return f"{self.low} to {self.high}"
 
 
-def bounds_of(check: Running) -> Bounds:
+def get_task_count_bounds(check: Running) -> Bounds:
     """Return how many tasks a `running` expectation allows."""
     if check.exactly is not None:
         return Bounds(check.exactly, check.exactly)
     return Bounds(check.at_least, check.at_most)
 
 
-def expectation_names(expectations: Sequence[Expectation]) -> tuple[str, ...]:
-    """Return a unique name for each expectation, in file order: the one chosen in the file, or a
-    description.
+def derive_expectation_names(expectations: Sequence[Expectation]) -> tuple[str, ...]:
+    """Return a unique name for each expectation, in file order.
 
-    Descriptions that would be equal are told apart by the moment or window that they are about, and
-    only then by a number: `converged after drain`, `web running at least 2 (2)`.
+    An expectation without a `name` gets a generated description. Equal descriptions are
+    distinguished by their time or window, and then by a number: `converged after drain`, `web
+    running at least 2 (2)`.
     """
-    described = [_description(expectation) for expectation in expectations]
-    names = [one.name or text for one, text in zip(expectations, described, strict=True)]
+    described = [_describe_expectation(expectation) for expectation in expectations]
+    names = [
+        expectation.name or text for expectation, text in zip(expectations, described, strict=True)
+    ]
     precise = [
-        name if one.name is not None or names.count(name) == 1 else name + _timing(one)
-        for one, name in zip(expectations, names, strict=True)
+        name
+        if expectation.name is not None or names.count(name) == 1
+        else name + _format_timing(expectation)
+        for expectation, name in zip(expectations, names, strict=True)
     ]
     taken = {expectation.name for expectation in expectations if expectation.name is not None}
-    found: list[str] = []
-    for one, name in zip(expectations, precise, strict=True):
+    unique_names: list[str] = []
+    for expectation, name in zip(expectations, precise, strict=True):
         unique, number = name, 1
-        while one.name is None and unique in taken:
+        while expectation.name is None and unique in taken:
             number += 1
             unique = f"{name} ({number})"
         taken.add(unique)
-        found.append(unique)
-    return tuple(found)
+        unique_names.append(unique)
+    return tuple(unique_names)
 
 
-def _timing(expectation: Expectation) -> str:
-    """Return when something is expected; empty if the expectation doesn't say."""
+def _format_timing(expectation: Expectation) -> str:
+    """Return a name suffix with the expectation's `after` or `during`, or "" if it has neither."""
     check = expectation.check
     after, during = getattr(check, "after", None), getattr(check, "during", None)
     if after is not None:
-        return f" after {write_moment(after)}"
+        return f" after {serialize_moment(after)}"
     if during is None or expectation.kind == "at_end":
         return ""
-    return f" during {write_window(during)}"
+    return f" during {serialize_window(during)}"
 
 
-def _description(expectation: Expectation) -> str:
+def _describe_expectation(expectation: Expectation) -> str:
     match expectation.check:
         case Converged(service=None):
             return "converged"
@@ -427,16 +444,16 @@ def _description(expectation: Expectation) -> str:
             return f"{service} keeps its data"
         case Running(service=service, image=image) as check:
             of = f" of {image}" if image is not None else ""
-            return f"{service} running {bounds_of(check)}{of}"
+            return f"{service} running {get_task_count_bounds(check)}{of}"
         case Spread(service=service, by=by):
             return f"{service} spread by {by}"
         case UpdateReaches(service=service, state=state):
             return f"{service} {state}"
         case Raft():
-            return "raft stays calm"
+            return "raft stays stable"
         case Placement(service=service):
-            return f"{service} in its place"
+            return f"{service} placed as required"
         case Exposure(secret=secret, config=config):
-            return f"{secret or config} only where it may be"
+            return f"{secret or config} only on allowed nodes"
         case Always(condition) | Never(condition) | Eventually(condition):
             return f"{expectation.kind.replace('_', ' ')}: {condition.source}"

@@ -5,23 +5,29 @@ import re
 from typing import Annotated
 
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, text_of
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    describe_value,
+    get_source_text,
+    invalid,
+)
 from simswarm.scenario.grammar.quantities import BILLION, Cpus, Memory
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import Value
 
 DEFAULT_CPUS = 4 * BILLION
 DEFAULT_MEMORY = 8 * 2**30
-"""The size of a machine unless the scenario says otherwise: an ordinary virtual machine."""
+"""The default memory of a node, that of a typical virtual machine."""
 DEFAULT_BOOT: Duration = 5 * SECOND
-"""Source: Docker 20.10.24, from switching a worker on until it was ready."""
+"""The default boot time. Source: a Docker 20.10.24 worker, from power-on until ready."""
 
 SYSTEMS = ("linux", "windows")
 ARCHITECTURES = (
     *("x86_64", "aarch64", "armv7l", "armv6l", "i686"),
     *("ppc64le", "s390x", "riscv64", "mips64", "loongarch64"),
 )
-"""As nodes report them, and constraints compare them: the output of `uname -m`."""
+"""The architectures as nodes report them and constraints compare them (`uname -m`)."""
 REPORTED_AS = {
     "amd64": "x86_64",
     "arm64": "aarch64",
@@ -32,11 +38,11 @@ REPORTED_AS = {
     "arm/v6": "armv6l",
     "386": "i686",
 }
-"""The architecture that a node reports, by the name that images have for it."""
+"""Maps the architecture names used by images to the names that nodes report."""
 
 
-def image_architecture(reported: str) -> str:
-    """Return the name that images have for a node's architecture, without its variant."""
+def to_image_architecture(reported: str) -> str:
+    """Convert a `uname -m` architecture to the name used by images, such as `amd64`."""
     names = (name for name, architecture in REPORTED_AS.items() if architecture == reported)
     return next(names, reported).partition("/")[0]
 
@@ -51,8 +57,8 @@ class Platform(Value, frozen=True):
         return f"{self.os}/{self.architecture}"
 
 
-def _platform(value: object) -> Platform:
-    text = text_of(value).lower()
+def _parse_platform(value: object) -> Platform:
+    text = get_source_text(value).lower()
     system, _, architecture = text.partition("/")
     if system not in SYSTEMS:
         system, architecture = SYSTEMS[0], text
@@ -61,38 +67,42 @@ def _platform(value: object) -> Platform:
     architecture = REPORTED_AS.get(architecture, architecture)
     if architecture not in ARCHITECTURES:
         hint = "such as linux/arm64, aarch64, linux/arm/v7 or windows/amd64"
-        raise invalid("E110", f"{describe(value)} is no platform", hint)
+        raise invalid("E110", f"{describe_value(value)} is not a valid platform", hint)
     return Platform(system, architecture)
 
 
 def is_hostname(text: str) -> bool:
-    """True if a machine can have this name."""
+    """Return True if `text` is a valid host name."""
     return re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}", text) is not None
 
 
-def _hostname(value: object) -> str:
-    if isinstance(value, bool) or value is None or not is_hostname(text_of(value)):
-        raise invalid("E110", f"{describe(value)} is no host name", "such as db01.example.com")
-    return text_of(value)
+def _parse_hostname(value: object) -> str:
+    if isinstance(value, bool) or value is None or not is_hostname(get_source_text(value)):
+        raise invalid(
+            "E110", f"{describe_value(value)} is not a valid host name", "such as db01.example.com"
+        )
+    return get_source_text(value)
 
 
-def _folder(value: object) -> str:
+def _parse_directory(value: object) -> str:
     if not isinstance(value, str) or not value.startswith("/"):
-        raise invalid("E110", f"{describe(value)} is no absolute path", "such as /srv/data")
+        raise invalid(
+            "E110", f"{describe_value(value)} is not an absolute path", "such as /srv/data"
+        )
     return posixpath.normpath(value)
 
 
 PlatformField = Annotated[
-    Platform, CustomSyntax(_platform, str, {"type": "string", "examples": ["linux/arm64"]})
+    Platform, CustomSyntax(_parse_platform, str, {"type": "string", "examples": ["linux/arm64"]})
 ]
-Hostname = Annotated[str, CustomSyntax(_hostname, None, {"type": ["string", "integer"]})]
-Folder = Annotated[str, CustomSyntax(_folder, None, {"type": "string", "pattern": "^/"})]
+Hostname = Annotated[str, CustomSyntax(_parse_hostname, None, {"type": ["string", "integer"]})]
+Folder = Annotated[str, CustomSyntax(_parse_directory, None, {"type": "string", "pattern": "^/"})]
 
 
 class NodeDefaults(FrozenModel):
-    """The settings that all nodes can be given at once. None: not written, so it is guessed."""
+    """The settings that can be set for all nodes at once. Omitted values are assumed."""
 
     cpus: Cpus | None = None
     memory: Memory | None = None
     boot: Span | None = None
-    """From power until dockerd answers."""
+    """The time from power-on until dockerd responds."""

@@ -14,43 +14,45 @@ from simswarm.scenario.model.environment import Variable
 
 @dataclass(frozen=True)
 class Origin:
-    """The source of a part. It isn't written, and is ignored when scenarios are compared."""
+    """Source metadata of a scenario element, which is neither serialized nor compared."""
 
     file: str = field(default="", compare=False)
     line: int = field(default=0, compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)
     document: Document | None = field(default=None, compare=False)
-    """The text of a hunt, for the places of errors that only the hunter can find."""
+    """The source document of a hunt, used to locate errors that only the hunt detects."""
     named_files: tuple[str, ...] = field(default=(), compare=False)
-    """The names of the files that it refers to."""
+    """The names of the files that the scenario refers to."""
     input_files: tuple[Path, ...] = field(default=(), compare=False, repr=False)
-    """The absolute paths of its own file and of those files. Saving never overwrites them."""
+    """The absolute paths of the scenario file and the files it read. Saving never overwrites them.
+    """
     file_warnings: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """Warnings of private files, each with the file's name."""
+    """Maps each warning about a private file to that file's name."""
     unused_variables: Mapping[str, Variable] = field(
         default_factory=dict, compare=False, repr=False
     )
-    """Variables from files that nothing asks for. They are never written, but an event that is
-    added later can use them."""
+    """Variables from env files that nothing references. They are never serialized, but an event
+    that is added later can use them.
+    """
     assumes: bool = field(default=False, compare=False)
-    """True if the file has no `cluster`, so that what its stacks need is made up."""
+    """True if the scenario has no `cluster` section, so that cluster settings are inferred."""
     is_changed: bool = field(default=False, compare=False)
-    """True if settings or a fork have changed what the file says."""
+    """True if the scenario was modified after loading, by setting overrides or by forking a run."""
 
 
-class Located(FrozenModel):
-    """Base of parts that know the line of the file at which they begin."""
+class SourceLocatedModel(FrozenModel):
+    """Base class of models that record their source file and line."""
 
     _origin: Origin = PrivateAttr(default_factory=Origin)
 
     @property
     def line(self) -> int:
-        """The line; 0 if the part comes from no file."""
+        """The line at which the element begins, or 0 if it wasn't loaded from a file."""
         return self._origin.line
 
     @property
     def origin(self) -> Origin:
-        """The file of the part, and what was found while it was read."""
+        """The element's source file, and other metadata recorded during loading."""
         return self._origin
 
     def with_origin(self, origin: Origin) -> Self:

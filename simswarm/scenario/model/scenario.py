@@ -1,4 +1,4 @@
-"""A whole scenario: what is in the file, with every default filled in."""
+"""The top-level `Scenario` model: the content of a scenario file, with defaults filled in."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -14,7 +14,7 @@ from simswarm.scenario.grammar.forms import (
     FrozenModel,
     Many,
     ManyOrNone,
-    describe,
+    describe_value,
     invalid,
 )
 from simswarm.scenario.grammar.quantities import (
@@ -33,43 +33,45 @@ from simswarm.scenario.model.environment import Variable, VariableField
 from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.model.images import ImageBehaviour
-from simswarm.scenario.model.origin import Located
+from simswarm.scenario.model.origin import SourceLocatedModel
 from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.model.specs import ServiceSpec
-from simswarm.worlds.sim.machine.images import entry_name
+from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
-"""Kinds of random faults; `operate` stands for many commands of an operator in a short time."""
+"""The kinds of random faults; `operate` is a burst of operator commands."""
 _DRAWN = re.compile(r"nemesis-[0-9]+")
 
 
-def _name(value: object) -> str:
+def _parse_name(value: object) -> str:
     if isinstance(value, str) and re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,79}", value):
         return value
-    hint = "letters, digits, dots, - and _; it becomes part of file names"
-    raise invalid("E110", f"{describe(value)} can't be the name of a scenario", hint)
+    hint = "use only letters, digits, dots, - and _, because the name is used in file names"
+    raise invalid("E110", f"{describe_value(value)} is not a valid scenario name", hint)
 
 
-Name = Annotated[str, CustomSyntax(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]
-"""A name that can be part of a file's name."""
+Name = Annotated[
+    str, CustomSyntax(_parse_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})
+]
+"""The field type for a scenario name, which must be safe to use in file names."""
 
 
-def _hunt_settings(value: object) -> dict[str, Any]:
+def _parse_hunt_settings(value: object) -> dict[str, Any]:
     if isinstance(value, dict):
         return value
     hint = "x-hunt: {} is a hunt with the default settings"
-    raise invalid("E103", f"expected keys and values, found {describe(value)}", hint)
+    raise invalid("E103", f"expected a mapping, found {describe_value(value)}", hint)
 
 
 HuntSettings = Annotated[
-    Mapping[str, Any] | None, CustomSyntax(_hunt_settings, None, {"type": "object"})
+    Mapping[str, Any] | None, CustomSyntax(_parse_hunt_settings, None, {"type": "object"})
 ]
-"""The settings of a hunt as the file has them; `hunt/planfile.py` checks them."""
+"""The raw settings of a hunt, which `hunt/planfile.py` validates."""
 
 
 class Nemesis(FrozenModel):
-    """Random faults in a window, drawn from the seed."""
+    """Random fault injection during a time window, determined by the seed."""
 
     between: TimeRangeField
     every: DurationDistribution
@@ -78,114 +80,133 @@ class Nemesis(FrozenModel):
     keep_quorum: Flag = True
     """Leave a majority of the managers up and connected."""
     drawn: Flag = False
-    """True if its faults are among the events already, as `nemesis-1` and so on."""
+    """True if the faults have already been generated as events: `nemesis-1` and so on."""
 
 
 class Sweep(FrozenModel):
-    """Many runs: seeds times every combination of the grid."""
+    """A parameter sweep: one run for each seed and each combination of the grid's values."""
 
     seeds: SeedsField = Seeds(((1, 100),))
     grid: Mapping[str, tuple[Any, ...]] = Field(default_factory=dict)
-    """Values by path (`cluster.managers`, `events.ID.link.loss`)."""
+    """The values to try, keyed by path (`cluster.managers`, `events.ID.link.loss`)."""
     measure: Many[Text] | None = None
     """Kinds or names of expectations, or `leader_changes` and other metrics; default: every
     expectation that measures a duration."""
 
 
 class Live(FrozenModel):
-    """Further settings of a live run."""
+    """Additional settings for live runs."""
 
     model_config = ConfigDict(extra="ignore")
 
     images: Mapping[str, AnyText] = Field(default_factory=dict)
-    """The real image to use for an image of the stack."""
+    """Maps each image in the stack to the real image to run instead."""
 
 
-class Assumption(FrozenModel):
-    """A value that was made up for a scenario without `cluster`."""
+class AssumedSetting(FrozenModel):
+    """A setting that simswarm assumed for a scenario without `cluster`."""
 
     key: Text
-    """Its path, as `--set` takes it."""
+    """The path of the setting, in `--set` syntax."""
     value: Text
     reason: AnyText = ""
 
 
-class Scenario(Located):
-    """One file: a swarm, what happens to it, and what is expected."""
+class Scenario(SourceLocatedModel):
+    """A validated scenario: a swarm, the events that happen to it, and the expected outcome.
+
+    The fields correspond to the keys of a scenario file. In Python, use `load_scenario` to create a
+    scenario; instances are immutable, and durations are integer nanoseconds.
+    """
 
     simswarm: Literal[1]
-    """Version of the format."""
+    """The version of the file format."""
     name: Name
+    """The scenario's name, used in output file names; default: derived from the file name."""
     title: AnyText = ""
+    """A one-line, human-readable description."""
     question: AnyText = ""
     """The question that the scenario answers; printed before the story."""
     look_for: AnyText = ""
-    """The answer, and where the run shows it; printed after the verdict."""
+    """The answer to the scenario's `question` and where to see it; printed after the verdict."""
     seed: Annotated[Integer, Field(ge=0)] = 1
+    """The default random seed for runs of this scenario."""
     begin: Literal["converged"] | None = None
-    """`converged`: time 0 is when every task listens and every node knows it; default: when the
-    stacks are deployed."""
+    """The definition of time 0. `converged`: when every task is listening and this has propagated
+    to every node. Default: when the stacks are deployed.
+    """
     until: Annotated[Span, Field(le=LONGEST_RUN)] | None = None
-    """The end of the run; default: the last event and window, then converged or 60 s more."""
+    """The end of the run. By default, the run continues after the last event and window until the
+    swarm converges, or for 60 s more.
+    """
     stack: StacksField = ()
-    """The stacks that are deployed at 0, one after the other, without a prefix."""
+    """The initial stacks, which are deployed in order, without a name prefix."""
     env: Mapping[Text, VariableField] = Field(default_factory=dict)
-    """The variables of stack files: `${TAG}`."""
+    """The variables to interpolate into stack files, such as `${TAG}`."""
     env_file: ManyOrNone[Text] = ()
-    """Files with more of them; `env` counts where both have one."""
+    """Files with additional variables; `env` takes precedence."""
     cluster: Cluster = Cluster()
+    """The nodes, network and settings of the swarm."""
     copy_of: Annotated[Copy | None, Field(alias="copy")] = None
-    """The state of a real swarm at the beginning."""
+    """The initial state, copied from a real swarm."""
     images: Mapping[str, ImageBehaviour] = Field(default_factory=dict)
+    """The behavior of containers, keyed by image name."""
     applications: Mapping[Text, Application] = Field(default_factory=dict)
-    """By service: what it does with others."""
+    """The request handling and dependencies of services, keyed by service name."""
     traffic: tuple[Flow, ...] = ()
+    """The flows of client requests to simulate."""
     events: tuple[Event, ...] = ()
+    """The faults and operator actions, each with its trigger."""
     nemesis: Nemesis | None = None
+    """The settings for random fault injection."""
     expect: tuple[Expectation, ...] = ()
+    """The expectations that the run must meet."""
     sweep: Sweep | None = None
+    """The seeds, parameter grid and metrics for `simswarm sweep`."""
     audit: AuditSettings | None = None
-    assumed: Annotated[tuple[Assumption, ...], Field(alias="x-assumed")] = ()
-    """Written by simswarm: the values of `cluster` and `images` that it has made up."""
+    """The settings for `simswarm audit`."""
+    assumed: Annotated[tuple[AssumedSetting, ...], Field(alias="x-assumed")] = ()
+    """The `cluster` and `images` settings that simswarm assumed; written by simswarm."""
     x_trace: Annotated[Literal["normal", "full"], Field(alias="x-trace")] = "normal"
+    """The level of detail of the trace."""
     x_live: Annotated[Live, Field(alias="x-live")] = Live()
+    """Additional settings for live runs."""
     x_mutant: Annotated[Text | None, Field(alias="x-mutant")] = None
-    """A bug that is planted for this run; `simswarm hunt --mutant list` shows all."""
+    """The bug to plant for this run; `simswarm hunt --mutant list` lists the choices."""
     x_services: Annotated[Literal["drawn"] | None, Field(alias="x-services")] = None
     """`drawn`: `simswarm hunt` replaces the file's services by randomly generated ones in most
     runs."""
     x_outcome: Annotated[Literal["checked"] | None, Field(alias="x-outcome")] = None
-    """`checked`: the swarm must also achieve what hunts ask of it, such as finished updates."""
+    """`checked`: also apply the outcome checks of hunts, for example that updates finish."""
     x_commands: Annotated[Literal["valid"] | None, Field(alias="x-commands")] = None
     """`valid`: with `x-outcome`, a manager must not refuse a stack or command as malformed."""
     hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None
-    """Makes the file a hunt of managers alone, and holds its settings; `{}` for the defaults."""
+    """The settings that make this file a managers-only (Raft) hunt; `{}` for the defaults."""
     # Never written with the rest: a scenario that is derived from this one has another digest.
     x_digest: Annotated[Text | None, Field(alias="x-digest", exclude=True)] = None
-    """The digest that a run of this file must reach; recordings have one."""
-    x_engine: Annotated[Integer | None, Field(alias="x-engine", exclude=True)] = None
-    """The engine number of the simswarm that reached `x-digest`."""
+    """The digest that a run of this file must reproduce; set in recordings."""
+    x_model_version: Annotated[Integer | None, Field(alias="x-model-version", exclude=True)] = None
+    """The model version of the simswarm release that produced `x-digest`."""
 
     @property
     def services(self) -> tuple[ServiceSpec, ...]:
-        """The services that are deployed at 0, in the order of the file."""
+        """The specs of the initial services, in file order."""
         return tuple(service for stack in self.stack for service in stack.services)
 
     @property
     def all_stacks(self) -> tuple[Stack, ...]:
-        """The stacks that are deployed at 0, then those that events name."""
+        """The initial stacks, followed by the stacks that events refer to."""
         later = (getattr(event.action, "stack", None) for event in self.events)
         return (*self.stack, *(stack for stack in later if isinstance(stack, Stack)))
 
     @property
     def all_variables(self) -> Mapping[str, Variable]:
-        """The variables of `env`, and those of its files that nothing uses."""
+        """The variables of `env`, plus the unused variables from env files."""
         return {**self.env, **self._origin.unused_variables}
 
     @property
     def variables(self) -> Mapping[str, str]:
-        """The variables of stack files and docker commands; secrets are replaced by
-        fingerprints."""
+        """The variables available for interpolation in stack files and docker commands."""
         return {name: variable.value for name, variable in self.all_variables.items()}
 
     @property
@@ -206,29 +227,42 @@ class Scenario(Located):
 
     @property
     def file(self) -> str:
-        """The path of the scenario file; empty if the scenario was given as text."""
+        """The path of the scenario file, or `scenario` if the scenario was loaded from text."""
         return self._origin.file
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Remarks for the reader of a result: parts without effect, and private files."""
+        """The warnings to show with a result, such as for unused settings and private files."""
         return (*self._origin.warnings, *self._origin.file_warnings)
 
     @property
     def document(self) -> Document:
-        """The text of a hunt, which gives errors their places; empty for other scenarios."""
+        """The parsed YAML of a hunt file, for error positions; empty for other scenarios."""
         return self._origin.document or Document("", self.file or "scenario")
 
     def event(self, id: str) -> Event | None:
-        """Return the event with this id."""
+        """Return the event with the given id, or None if there is no such event.
+
+        Args:
+            id: The value of the event's `id` key.
+        """
         return next((event for event in self.events if event.id == id), None)
 
     def image(self, name: str) -> ImageBehaviour:
-        """Return the behaviour of an image's containers from the start of the run."""
-        return self.images.get(entry_name(name, self.images), ImageBehaviour())
+        """Return the initial behavior of an image's containers, before any `image` event.
+
+        Args:
+            name: The image reference, such as `shop/web:1`. An image that is not listed under
+                `images` has the default behavior.
+        """
+        return self.images.get(find_matching_image_name(name, self.images), ImageBehaviour())
 
     def behaviour(self, spec: ServiceSpec) -> ImageBehaviour:
-        """Return the behaviour of a service's containers from the start of the run."""
+        """Return the initial behavior of a service's containers, from `images` and `copy`.
+
+        Args:
+            spec: The service's spec, such as an element of `services`.
+        """
         image = self.image(spec.task.container.image)
         known = {} if self.copy_of is None else self.copy_of.services
-        return known.get(spec.name, CopiedService()).behaviour(image)
+        return known.get(spec.name, CopiedService()).apply_observed_behaviour(image)

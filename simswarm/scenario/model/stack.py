@@ -1,8 +1,8 @@
-"""A stack: the content of a Compose file, and how docker understands it.
+"""The model of a stack: the raw content of a Compose file, and docker's interpretation of it.
 
-The content is kept as it was read, so that a locked scenario can hold it inline.
+The raw content is kept so that a locked scenario can inline it.
 
-Not here: reading and converting it (`compose/`), which the loader does before anything else.
+Parsing and conversion are implemented in `docker/compose/`, and run before model validation.
 """
 
 from collections.abc import Mapping
@@ -18,14 +18,14 @@ class Stack(NamedTuple):
     """A stack file's content and the objects that it declares."""
 
     name: str
-    """Its name in the scenario. The services' names don't have it as a prefix yet."""
+    """The stack's name in the scenario. Service names are not yet prefixed with it."""
     content: Mapping[str, Any]
     config: Config
-    """The same as `docker stack deploy` reads it."""
+    """The content as parsed by `docker stack deploy`."""
     services: tuple[ServiceSpec, ...] = ()
-    """Its services as deployed without a stack's name, in the order of the file."""
+    """The stack's services in file order, without the stack name as a prefix."""
     variables: frozenset[str] = frozenset()
-    """The names of the variables that it asks for."""
+    """The names of the variables that the stack references."""
 
 
 _STACK_SCHEMA: JsonSchema = {
@@ -41,44 +41,48 @@ _STACK_SCHEMA: JsonSchema = {
 }
 
 
-def _stack(value: object) -> Stack:
+def _require_stack(value: object) -> Stack:
     if isinstance(value, Stack):
         return value
     raise invalid("E103", "a stack is the path of a stack file, or its content")
 
 
-def _stacks(value: object) -> tuple[Stack, ...]:
-    if isinstance(value, tuple) and all(isinstance(one, Stack) for one in value):
+def _require_stacks(value: object) -> tuple[Stack, ...]:
+    if isinstance(value, tuple) and all(isinstance(item, Stack) for item in value):
         return value
     raise invalid("E103", "a stack is the path of a stack file, its content, or {name: path}")
 
 
-def _write_stack(value: Stack) -> Any:
+def _serialize_stack(value: Stack) -> Any:
     return value.content
 
 
-def _write_stacks(value: tuple[Stack, ...]) -> Any:
+def _serialize_stacks(value: tuple[Stack, ...]) -> Any:
     if len(value) == 1 and not value[0].name:
         return value[0].content
     return {stack.name: stack.content for stack in value}
 
 
-def _secret_or_config_data(value: object) -> SecretOrConfigData:
+def _require_secret_or_config_data(value: object) -> SecretOrConfigData:
     if isinstance(value, SecretOrConfigData):
         return value
-    raise invalid("E103", "this is written into locked scenarios alone")
+    raise invalid("E103", "this key is reserved for locked scenarios")
 
 
-def _write_secret_or_config_data(value: SecretOrConfigData) -> Any:
+def _serialize_secret_or_config_data(value: SecretOrConfigData) -> Any:
     return value.kept.model_dump(exclude_defaults=True)
 
 
 SecretOrConfigDataField = Annotated[
     SecretOrConfigData,
-    CustomSyntax(_secret_or_config_data, _write_secret_or_config_data, {"type": "object"}),
+    CustomSyntax(
+        _require_secret_or_config_data, _serialize_secret_or_config_data, {"type": "object"}
+    ),
 ]
-"""A field that holds the data of a secret or config."""
-StackField = Annotated[Stack, CustomSyntax(_stack, _write_stack, _STACK_SCHEMA)]
-"""A field that holds one stack."""
-StacksField = Annotated[tuple[Stack, ...], CustomSyntax(_stacks, _write_stacks, _STACK_SCHEMA)]
-"""A field that holds the stacks that are deployed at the start."""
+"""The field type for the data of a secret or config."""
+StackField = Annotated[Stack, CustomSyntax(_require_stack, _serialize_stack, _STACK_SCHEMA)]
+"""The field type for a single stack."""
+StacksField = Annotated[
+    tuple[Stack, ...], CustomSyntax(_require_stacks, _serialize_stacks, _STACK_SCHEMA)
+]
+"""The field type for the initial stacks."""

@@ -1,4 +1,4 @@
-"""The requests of a scenario: `traffic` is a list of flows."""
+"""Models for the `traffic` section: a list of flows, each a steady stream of requests."""
 
 import re
 from collections import Counter
@@ -8,9 +8,21 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, word_or
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    describe_value,
+    invalid,
+    make_keyword_or_model_validator,
+)
 from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
-from simswarm.scenario.grammar.targets import Labelled, Named, Targets, label_selector, write_target
+from simswarm.scenario.grammar.targets import (
+    LabelSelector,
+    Named,
+    Targets,
+    parse_label_selector,
+    serialize_target,
+)
 from simswarm.scenario.model.applications import SHORTEST_PERIOD, Retries
 from simswarm.swarm.base.time import HOUR, SECOND
 from simswarm.swarm.base.values import label
@@ -21,75 +33,82 @@ OUTSIDE = "outside"
 """The source of requests that come from outside the swarm."""
 
 
-def _services(value: object) -> Named | Labelled:
+def _parse_service_selector(value: object) -> Named | LabelSelector:
     text = value.strip() if isinstance(value, str) else ""
-    if selector := label_selector(text):
+    if selector := parse_label_selector(text):
         return selector
     if re.fullmatch(r"[A-Za-z0-9][\w.-]*", text):
         return Named(text)
-    message = f"{describe(value)} is neither a service nor a selector"
+    message = f"{describe_value(value)} is neither a service nor a selector"
     raise invalid("E130", message, "such as web, or labels.live==true")
 
 
 Services = Annotated[
-    Named | Labelled,
+    Named | LabelSelector,
     CustomSyntax(
-        _services, write_target, {"type": "string", "examples": ["web", "labels.live==true"]}
+        _parse_service_selector,
+        serialize_target,
+        {"type": "string", "examples": ["web", "labels.live==true"]},
     ),
 ]
 
 
 class CheckingBalancer(FrozenModel):
-    """A load balancer that checks the entry nodes. The defaults are those of HAProxy."""
+    """A load balancer that health-checks the entry nodes. The defaults are those of HAProxy."""
 
     check: Annotated[Span, Field(ge=SHORTEST_PERIOD)] = 2 * SECOND
     """The time between two checks of a node, and the timeout of each."""
     failures: Positive = 3
-    """It drops a node after so many failed checks, and takes it back after two good ones."""
+    """The number of failed checks that remove a node. Two successful checks restore it."""
 
 
 Balancer = Annotated[
-    Literal["dns", "perfect"] | CheckingBalancer, word_or(CheckingBalancer, "dns", "perfect")
+    Literal["dns", "perfect"] | CheckingBalancer,
+    make_keyword_or_model_validator(CheckingBalancer, "dns", "perfect"),
 ]
 
 
 class Flow(FrozenModel):
-    """Requests to a service at a steady rate."""
+    """A stream of requests to a service, at a constant rate."""
 
     name: Text | None = None
-    """Names the flow in verdicts, the story and plots; default: from `to` and `via`."""
+    """The flow's name in verdicts, the story and plots; default: derived from `to` and `via`."""
     to: Services
-    """A service, or `labels.KEY==VALUE`: those with that service label, in turn."""
+    """The target service, or `labels.KEY==VALUE` to alternate among the services with that label.
+    """
     through: Text | None = None
-    """A proxy service: requests enter by its port, and it calls `to`."""
+    """A proxy service that receives the requests on its port, and forwards them to `to`."""
     rate: RateField
     via: Via = "ingress"
     """`ingress` and `host`: over a port that is published in this mode. `vip` and `dnsrr`: from a
     container on the service's network."""
     source: Annotated[Text, Field(alias="from")] = OUTSIDE
-    """The node or else the service that sends the requests, or `outside`."""
+    """The sender of the requests: a node, a service, or `outside`. Node names take precedence."""
     entry: Targets | None = None
-    """The nodes that get requests from outside, as those behind a load balancer do; default: all,
-    dead ones too."""
+    """The nodes that receive external requests, like the backends of a load balancer; default: all
+    nodes, including failed nodes.
+    """
     balancer: Balancer | None = None
-    """Chooses among the `entry` nodes. `dns` never drops one, `perfect` knows of a crash at once.
-    Default: one that checks, a guess."""
+    """The load balancer for the `entry` nodes. `dns` never removes a node, and `perfect` detects a
+    crash immediately. Assumed default: a balancer with health checks.
+    """
     retries: Retries = 0
-    """The client's further attempts, each with its own `timeout` and a newly chosen entry."""
+    """The number of client retries, each with its own `timeout` and a newly chosen entry node."""
     port: Annotated[Positive, Field(le=65535)] | None = None
-    """The published port, or with `vip` and `dnsrr` the containers'; default: the service's
-    first."""
+    """The published port, or the container port for `vip` and `dnsrr`; default: the service's first
+    port.
+    """
     timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
     connections: Literal["new", "kept"] = "new"
     size: Memory = 4096
-    """The size of an answer."""
+    """The size of a response."""
 
     @model_validator(mode="after")
-    def _enters_from_outside(self) -> Self:
+    def _check_external_only_keys(self) -> Self:
         for key in ("entry", "balancer"):
             if getattr(self, key) is not None and not self.is_from_outside:
-                message = f"'{key}' is for requests from outside"
-                raise invalid("E102", message, "leave it out, or leave out 'from' and 'via'")
+                message = f"'{key}' applies only to requests from outside the swarm"
+                raise invalid("E102", message, "remove this key, or remove 'from' and 'via'")
         return self
 
     @property
@@ -99,24 +118,27 @@ class Flow(FrozenModel):
 
     @property
     def service(self) -> str | None:
-        """The service that `to` names; None for a selector."""
+        """The name of the target service, or None if the flow selects services by label."""
         return self.to.name if isinstance(self.to, Named) else None
 
     def selects(self, spec: ServiceSpec) -> bool:
-        """True if the requests go to this service."""
+        """Return True if the given service is a target of this traffic flow."""
         match self.to:
             case Named(name):
                 return spec.name == name
-            case Labelled(key, value, equal):
+            case LabelSelector(key, value, equal):
                 return (label(spec.labels, key) == value) == equal
 
 
-def flow_names(flows: Sequence[Flow]) -> list[str]:
-    """Return a name for each flow: its own, or `web via ingress`, `web via ingress (2)`."""
+def list_flow_names(flows: Sequence[Flow]) -> list[str]:
+    """Return a name for each traffic flow, generating one such as `web via ingress` if it has none.
+
+    Duplicate generated names are numbered: `web via ingress (2)`.
+    """
     names: list[str] = []
     seen: Counter[str] = Counter()
     for flow in flows:
-        name = flow.name or f"{write_target(flow.to)} via {flow.via}"
+        name = flow.name or f"{serialize_target(flow.to)} via {flow.via}"
         seen[name] += 1
         names.append(name if seen[name] == 1 else f"{name} ({seen[name]})")
     return names

@@ -1,1 +1,1 @@
-"""The text of a scenario file: positions, errors with their places, settings of single values."""
+"""Low-level handling of scenario files: file access, error messages, and `--set` paths."""

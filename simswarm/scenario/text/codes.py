@@ -1,153 +1,161 @@
-"""Explains the codes of problems: `simswarm check --explain CODE`.
+"""Explanations of the error and warning codes, shown by `simswarm check --explain CODE`.
 
-    E0xx  the file can't be read            E1xx  the scenario is wrong
-    E16x  a stack file is wrong             E17x  --set and grid paths
-    E3xx  right, but can't be run yet       W3xx  the same, as `check` reports it
-    W2xx  right, but probably not what is meant
-    E4xx  can't be done live                W401  is done in another way (`live check`)
+    E0xx  the file can't be read            E1xx  the scenario is invalid
+    E16x  a stack file is invalid           E17x  --set and grid paths
+    E3xx  valid, but not supported yet      W3xx  the same, as `check` reports it
+    W2xx  valid, but probably unintended
+    E4xx  not possible in a live run        W401  differs in a live run (`live check`)
 
-A code is never given another meaning.
+Codes are never reused with another meaning.
 """
 
 from __future__ import annotations
 
 EXPLANATIONS: dict[str, str] = {
-    "E001": "The text is not YAML 1.2. Texts that start with >, *, &, !, %, @ or `, and texts with "
-    "': ' or ' #' in them, need quotes. Indent with spaces.",
-    "E002": "A file can't be read: it doesn't exist, is no file, or is not UTF-8. Paths are "
-    "relative to the scenario file.",
-    "E003": "A key is in a mapping twice; one of the two would be lost.",
-    "E004": "The file must say which version of the format it follows: `simswarm: 1`.",
-    "E005": "The file is larger or more deeply nested than any scenario, or its aliases stand for "
-    "too much.",
-    "E101": "There is no such key here. Unknown keys are errors, so that a slip of the pen is "
-    "never passed over. In braces a comma ends a value: quote texts with commas.",
-    "E102": "Something that is needed here is missing.",
-    "E103": "A value of another kind is expected: a text, a whole number, true or false, a list, "
-    "or a mapping of keys and values.",
-    "E104": "Only a few words are possible here, and this is none of them.",
-    "E105": "The number is larger or smaller than makes sense here.",
-    "E110": "This is not written as it must be. A duration needs a unit (30s, 500ms, 1m30s); an "
-    "event has one trigger and one action; an expectation has one kind.",
-    "E111": "A percentage needs a %: 5%, 0.1%.",
-    "E112": "A rate is a number per time: 50/s, 10/m.",
-    "E113": "A range has two ends in order: 400ms..900ms, 4m..7m, 1..200; a distribution is "
-    "{p50: 2s, p99: 9s}.",
-    "E114": "An amount: memory 512m or 4g, processors 2 or 0.5, bandwidth 10mbit, drift 50ppm.",
+    "E001": "The file is not valid YAML 1.2. Strings that start with >, *, &, !, %, @ or `, and "
+    "strings that contain ': ' or ' #', need quotes. Indent with spaces.",
+    "E002": "A file can't be read: it doesn't exist, is not a regular file, or is not UTF-8. "
+    "Paths are relative to the scenario file.",
+    "E003": "A key appears twice in a mapping, so one of its values would be lost.",
+    "E004": "The file must declare its format version: `simswarm: 1`.",
+    "E005": "The file is too large or too deeply nested, or its YAML aliases expand to too much "
+    "data.",
+    "E101": "The key is not valid here. Unknown keys are errors, so that a typo is never silently "
+    "ignored. Inside braces a comma ends a value: quote strings that contain commas.",
+    "E102": "A required key or value is missing.",
+    "E103": "The value has the wrong type. The message names the expected type: a string, an "
+    "integer, true or false, a list, or a mapping.",
+    "E104": "The value is not one of the keywords that this key accepts.",
+    "E105": "The value is outside the allowed range.",
+    "E110": "The syntax is invalid. A duration needs a unit (30s, 500ms, 1m30s); an event has one "
+    "trigger and one action; an expectation has one kind.",
+    "E111": "A percentage needs a % sign, such as 5% or 0.1%.",
+    "E112": "A rate is a count per time unit: 50/s, 10/m.",
+    "E113": "A range is written LOW..HIGH: 400ms..900ms, 4m..7m, 1..200. A distribution is "
+    "written {p50: 2s, p99: 9s}.",
+    "E114": "The quantity is malformed. Examples: memory 512m or 4g, CPUs 2 or 0.5, bandwidth "
+    "10mbit, drift 50ppm.",
     "E120": "No event has this id. `after` and `during` name events by their `id`.",
     "E121": "These events wait for each other; none of them can ever fire.",
     "E122": "Two events have the same id, or two expectations or two flows the same name.",
-    "E123": "An id is a word of letters, digits, - and _; `end` and `nemesis` are reserved.",
-    "E124": "`for` undoes a fault after a time; this action can't be undone that way.",
-    "E125": "This key has a meaning only with other kinds of expectations, or inside them.",
-    "E126": "The window or moment can't be: it needs an event with `for`, a nemesis, or two "
-    "moments in order.",
-    "E127": "No flow of `traffic` has this name, or it goes to another service. A flow without "
-    "`name` is called after `to` and `via`: web via ingress.",
+    "E123": "An id consists of letters, digits, - and _; `end` and `nemesis` are reserved.",
+    "E124": "`for` reverts a fault after a duration, but this action can't be reverted.",
+    "E125": "This key can't be combined with the other keys here, or belongs inside the "
+    "expectation's mapping.",
+    "E126": "The time window or point in time is invalid: it refers to a nemesis that the "
+    "scenario doesn't have, or it ends before it begins.",
+    "E127": "No flow in `traffic` has this name, or the flow goes to another service. A flow "
+    "without `name` is named after its `to` and `via`: web via ingress.",
     "E130": "A target is a node's name, leader, followers, managers, workers, all, minority, "
     "majority, zone=a, labels.KEY==VALUE, running(SERVICE), random(TARGET) or "
     "random(N, TARGET); a container is SERVICE.SLOT.",
-    "E131": "The topology is wrong. Names are unique, every node is in one rack or linked to "
-    "a switch, and links connect all nodes.",
+    "E131": "The topology is invalid. Names must be unique, every node must be in one rack or "
+    "linked to a switch, and the links must connect all nodes.",
     "E132": "No node has this name, at the start or after a `join`. Names are like m1 and w2.",
     "E140": "The condition is not a CEL expression: services.web.running >= 3 && time > 30.",
-    "E141": "The condition names something that can never exist in this scenario. A name with "
+    "E141": "The condition refers to a name that can never exist in this scenario. A name with "
     "dashes is written services['my-web'].",
-    "E142": "The condition compares things of different kinds, or is neither true nor false.",
-    "E143": "The condition can take too long, or too much memory, to be evaluated.",
-    "E150": "docker would refuse this command line: an unknown command or flag, or a value that "
-    "isn't what the flag takes.",
+    "E142": "The condition compares values of different types, or doesn't evaluate to a boolean.",
+    "E143": "Evaluating the condition could take too much time or memory.",
+    "E150": "docker would refuse this command line because of an unknown command or flag, or an "
+    "invalid flag value.",
     "E160": "docker stack deploy refuses the stack file; the message is docker's.",
-    "E161": "The swarm would refuse this service: its name, a constraint, a port or an amount.",
+    "E161": "The swarm would refuse this service because its name, a constraint, a port or a "
+    "resource amount is invalid.",
     "E162": "Two stacks have a service of the same name.",
-    "E164": "A secret or config can't be: its file can't be read, is empty or too large, or its "
-    "name isn't allowed.",
-    "E170": "The path names nothing in the scenario. Steps are separated by dots; events and "
-    "expectations are named by id or name: events.noise.link.loss.",
-    "E171": "A sweep measures kinds or names of its expectations, or a known metric.",
-    "E172": "A grid can't vary a variable that holds a secret: journals and tables show its "
-    "values.",
+    "E164": "A secret or config can't be created: its file is unreadable, empty or too large, or "
+    "its name is invalid.",
+    "E170": "The path doesn't exist in the scenario. Segments are separated by dots; events and "
+    "expectations are selected by id or name: events.noise.link.loss.",
+    "E171": "A sweep can measure only the kinds or names of its expectations, or a built-in "
+    "metric.",
+    "E172": "A grid can't vary a variable that contains a secret, because journals and tables "
+    "would show its values.",
     "E180": "No service has this name or alias, at the start or later. The keys of `applications` "
     "are the services' own names, with the prefix of a named stack.",
-    "E181": "These services call each other, so that a request would never end.",
-    "E182": "The service can't have this role. A proxy is one service with a published port, and "
-    "not the flow's `to`. A member of a quorum is no job, and is in one quorum only.",
-    "W201": "The expectation can't hold with these settings: an election takes at least "
+    "E181": "These services call each other in a cycle, so a request would never complete.",
+    "E182": "The service can't have this role. A proxy must be a single service with a published "
+    "port, other than the flow's `to`. A quorum member can't be a job, and can belong to only one "
+    "quorum.",
+    "W201": "The expectation can't pass with these settings: an election takes at least "
     "`election_tick` ticks, 10 s with Swarm's defaults.",
-    "W202": "An even number of managers tolerates no more failures than one fewer, and splits "
-    "into halves of which neither has a quorum.",
-    "W203": "The event is due after the end of the run.",
-    "W204": "No service or zone has this name, or no node the one in a command's arguments.",
+    "W202": "An even number of managers tolerates no more failures than one manager fewer, and an "
+    "even split leaves neither half with a quorum.",
+    "W203": "The event is scheduled after the end of the run.",
+    "W204": "The scenario refers to a service or zone that doesn't exist, or a command's "
+    "arguments refer to a node that doesn't exist.",
     "W205": "No node satisfies the constraint, or has the log driver: the service's tasks stay "
     "pending. Labels of nodes are written node.labels.KEY.",
-    "W206": "All nodes together may run fewer tasks than the service wants, or are too small for "
-    "what the stack reserves.",
-    "W207": "Without a health check a new task counts as good as soon as it starts: an update "
-    "can lose requests, and a broken image isn't noticed.",
-    "W208": "`failure_action: rollback` without `monitor` watches a new task for 5 s only.",
+    "W206": "The nodes can't run all replicas of the service, or don't have the capacity for the "
+    "stack's reservations.",
+    "W207": "Without a health check, a new task is considered healthy as soon as it starts: an "
+    "update can lose requests, and a broken image goes undetected.",
+    "W208": "`failure_action: rollback` without `monitor` monitors a new task for only 5 s.",
     "W209": "The key has no effect: docker or Swarm ignores it.",
     "W210": "The service has one replica, and draining stops it before another one starts.",
-    "W211": "`latest`, or no tag, names no version: a later deploy may restart the service "
-    "with another image.",
+    "W211": "An image with the tag `latest`, or without a tag, is not pinned to a version: a "
+    "later deploy may restart the service with another image.",
     "W212": "The variable has no value, so it is empty. Give it one with `env` or `env_file` of "
     "the scenario, or with --env TAG=1; or give it a default: ${TAG:-1}.",
-    "W213": "The stack needs a network, secret or config that is there already. Name it under "
-    "`existing` of `cluster`, or create it by an event; else the deploy fails. Of a volume that no "
-    "node has, Docker creates an empty one.",
-    "W214": "A file that the scenario names seems private, and bundles hold its content: whoever "
-    "gets the bundle can read it. Of secrets they hold a fingerprint only.",
+    "W213": "The stack needs an existing network, secret or config. List it under "
+    "`cluster.existing`, or create it in an event; otherwise the deploy fails. If an external "
+    "volume is missing on a node, Docker creates an empty volume.",
+    "W214": "The scenario refers to a file that appears to be private. Bundles include its "
+    "content, so anyone who receives the bundle can read it. For secrets, bundles include only a "
+    "fingerprint.",
     "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
-    "W216": "All requests will fail: from outside they need a port that the service, or its "
-    "proxy, publishes in the mode of `via`, from a container a network of the service; a selector "
-    "needs a match.",
-    "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
-    "connected: nothing can be scheduled until it is repaired.",
-    "W219": "Simulated containers run until something ends them, so a job needs a duration: `job` "
-    "or `exit` of its image.",
-    "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
-    "on them without `traffic`.",
+    "W216": "All requests will fail. External requests need a port that the service, or its "
+    "proxy, publishes in the mode given by `via`. Requests from a container need a network shared "
+    "with the service. A selector must match a service.",
+    "W218": "A rack, zone, switch or link is a single point of failure: without it the managers "
+    "lose their quorum, and nothing can be scheduled until it is repaired.",
+    "W219": "Simulated containers run until they are stopped, so a job needs a duration: set "
+    "`job` or `exit` for its image.",
+    "W220": "Networks are assigned subnets, and services are assigned ports and addresses, but no "
+    "requests are simulated without `traffic`.",
     "W222": "No service runs this image, so its entry under `images` or `image` has no effect. "
     "Names include registry and tag; there are no patterns.",
     "W225": "The swarm accepts the service, but the engine of each node refuses its containers: "
     "every task is rejected or fails.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "
-    "networks, and an image with `listen: never` answers nobody.",
+    "networks, and an image with `listen: never` accepts no connections.",
     "W231": "Several services have this name on one network, so a call can reach any of them. "
     "Each service of a named stack has its short name as an alias.",
-    "W232": "These `needs` don't work as they seem to: services that need each other may never "
-    "come up, and `unhealthy` has no effect where the health check is turned off.",
-    "W233": "The service names several members of a quorum, and each of them became a call that "
-    "must succeed. Most clients need only one member.",
+    "W232": "These `needs` won't work as intended: services that need each other may never start, "
+    "and `unhealthy` has no effect if the health check is disabled.",
+    "W233": "The service refers to several members of a quorum, and a required call was inferred "
+    "for each of them. Most clients need only one member.",
 }
 _NOT_YET = {
-    "301": "This part of the format can't be run yet.",
-    "303": "This expectation can't be judged without `traffic` to the service.",
-    "304": "This docker command can't be run yet, or not in a scenario.",
+    "301": "This part of the scenario format is not supported yet.",
+    "303": "This expectation can't be evaluated without `traffic` to the service.",
+    "304": "This docker command is not supported yet, or can't be used in a scenario.",
 }
 for _number, _text in _NOT_YET.items():
-    EXPLANATIONS[f"E{_number}"] = f"{_text} The file is right; `check` accepts it."
+    EXPLANATIONS[f"E{_number}"] = f"{_text} The file is valid; `check` accepts it."
     EXPLANATIONS[f"W{_number}"] = f"{_text} `run` refuses the file."
 
 CODES: tuple[str, ...] = tuple(sorted(EXPLANATIONS))
 
 LIVE_EXPLANATIONS: dict[str, str] = {
-    "E401": "This action changes something that is real in a live run and can't be changed: a "
-    "real image, a disk, a clock, how a container ends. `run` simulates it.",
-    "E402": "This setting is about a simulated machine or network. A live swarm's nodes are "
-    "processes on this machine; use events for faults.",
+    "E401": "A live run can't perform this action, because it can't manipulate a real image, disk "
+    "or clock, or control how a container exits. Use `run` to simulate it.",
+    "E402": "This setting applies only to a simulated machine or network. The nodes of a live "
+    "swarm are processes on this machine; use events to inject faults.",
     "E404": "Added capabilities, sysctls, some ulimits, bind mounts and a volume's driver_opts "
-    "give a container power over the machine that runs it. "
-    "Pass --allow-privileges only for a file that you trust.",
-    "W401": "A live run carries this out in another way than a simulated one, or without effect.",
-    "W402": "A live container doesn't get this setting.",
+    "give a container privileged access to its host. Pass --allow-privileges only for a file that "
+    "you trust.",
+    "W401": "In a live run, this behaves differently than in a simulation, or has no effect.",
+    "W402": "This setting is not applied to live containers.",
     "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "
     "every docker command.",
-    "W404": "The engine doesn't have the image, and nothing is pulled. A small server runs in its "
-    "place, and acts out `images` and `applications`: the run tests the swarm, not your program.",
+    "W404": "The engine doesn't have the image, and images are never pulled. A stub server runs "
+    "instead, and behaves as `images` and `applications` describe: the run tests the swarm, not "
+    "your program.",
 }
-"""Codes of `live check`."""
+"""Explanations of the error and warning codes of `simswarm live check`."""
 
 
-def explain(code: str) -> str | None:
+def explain_code(code: str) -> str | None:
     """Return the meaning of a code, or None if there is no such code."""
     return (EXPLANATIONS | LIVE_EXPLANATIONS).get(code.upper())

@@ -10,12 +10,12 @@ from pathlib import Path
 from simswarm.files.userfiles import real_path
 from simswarm.swarm.base.errors import ScenarioError
 
-OUTSIDE = "it leads out of the project; if you trust the project, pass --allow-outside-files"
+OUTSIDE = "the file is outside the project; if you trust the project, pass --allow-outside-files"
 
 
 @dataclass(frozen=True)
 class Confinement:
-    """The files that may be read."""
+    """An allowlist of the files that an untrusted scenario may read."""
 
     allowed: tuple[Path, ...] | None
     """The real paths of directories and single files; None allows every file."""
@@ -25,23 +25,25 @@ class Confinement:
         return self.allowed is None or any(map(real_path(path).is_relative_to, self.allowed))
 
 
-def confine(sources: Sequence[Path], others: Sequence[Path]) -> Confinement:
-    """Allow the files that the user has named, and the projects that they refer to.
+def build_file_allowlist(
+    project_files: Sequence[Path], single_files: Sequence[Path]
+) -> Confinement:
+    """Return an allowlist of the user-specified files and their project directories.
 
     Args:
-        sources: The files whose whole projects may be read.
-        others: Further files, which don't give access to their neighbors.
+        project_files: The files whose whole projects may be read.
+        single_files: Further files, which don't give access to the rest of their projects.
 
     Raises:
         ScenarioError: one of the files is a link out of its project, or lies behind such a link.
     """
-    for file in (*sources, *others):
-        if not real_path(file).is_relative_to(find_project(file)):
-            raise ScenarioError(f"{file} is not read, because of a link: {OUTSIDE}")
-    return Confinement((*map(find_project, sources), *map(real_path, others)))
+    for file in (*project_files, *single_files):
+        if not real_path(file).is_relative_to(find_project_root(file)):
+            raise ScenarioError(f"{file} can't be read through a symbolic link: {OUTSIDE}")
+    return Confinement((*map(find_project_root, project_files), *map(real_path, single_files)))
 
 
-def find_project(file: Path) -> Path:
+def find_project_root(file: Path) -> Path:
     """Return the real path of the project that a file belongs to.
 
     The project is the file's Git checkout, or else the current directory if the file is below it,

@@ -1,4 +1,4 @@
-"""Paths into a scenario: what `--set` changes and a sweep's grid varies.
+"""Parses and applies the paths by which `--set` and a sweep's grid override scenario values.
 
     cluster.managers            a nested key
     events.noise.link.loss      an item of a list: by id, name or index
@@ -17,14 +17,14 @@ from typing import Any
 
 from simswarm.files.problems import ScenarioErrors, did_you_mean
 from simswarm.files.yamltext import Document, Path
-from simswarm.scenario.grammar.forms import describe
+from simswarm.scenario.grammar.forms import describe_value
 from simswarm.swarm.base.values import Value
 
 _STEP = re.compile(r"""\.?(?:\[\s*(?:"([^"]*)"|'([^']*)'|(\d{1,6}))\s*\]|([^.\[\]]+))""")
 
 
-class BadPath(ValueError):
-    """A path or setting that can't be used; `hint` says how to correct it."""
+class SettingPathError(ValueError):
+    """An invalid path or setting; `hint` suggests a correction."""
 
     def __init__(self, message: str, hint: str = "") -> None:
         super().__init__(message)
@@ -32,77 +32,86 @@ class BadPath(ValueError):
 
 
 class FlagValue(Value, frozen=True):
-    """A value from another flag than `--set`, with the flag and its text for error messages."""
+    """A value from an option other than `--set`, with its origin for error messages."""
 
     value: Any
     flag: str
     text: str
     file: str = ""
-    """The file of variables that the value is from, relative to the current folder."""
+    """The env file that the value comes from, relative to the current directory."""
 
 
 def parse_setting(text: str) -> tuple[str, Any]:
-    """Read `PATH=VALUE`; the value is YAML: a number, a text, `[a, b]`, `{loss: 5%}`.
+    """Parse `PATH=VALUE`. The value is YAML, such as a number, a string, `[a, b]` or `{loss: 5%}`.
 
     Raises:
-        BadPath: no `=`, or a value that isn't YAML.
+        SettingPathError: The `=` is missing, or the value is not valid YAML.
     """
     path, equals, value = text.partition("=")
     if not equals or not path.strip():
-        raise BadPath(f"'{text}' is no setting", "such as cluster.managers=5")
+        raise SettingPathError(
+            f"'{text}' is not of the form PATH=VALUE", "such as cluster.managers=5"
+        )
     try:
         return path.strip(), Document(value, "--set").data
     except ScenarioErrors:
-        raise BadPath(f"the value of {path.strip()} is not YAML", "quote it") from None
+        raise SettingPathError(
+            f"the value of {path.strip()} is not valid YAML", "quote it"
+        ) from None
 
 
-def steps(path: str) -> list[str]:
+def split_path(path: str) -> list[str]:
     """Split a path into keys and indexes."""
-    found: list[str] = []
+    segments: list[str] = []
     position = 0
     while position < len(path):
         match = _STEP.match(path, position)
         if match is None:
-            raise BadPath(f"'{path}' is no path", "such as events.noise.link.loss")
-        found.append(next(group for group in match.groups() if group is not None))
+            raise SettingPathError(
+                f"'{path}' is not a valid path", "such as events.noise.link.loss"
+            )
+        segments.append(next(group for group in match.groups() if group is not None))
         position = match.end()
-    if not found:
-        raise BadPath("an empty path", "such as cluster.managers")
-    return found
+    if not segments:
+        raise SettingPathError("the path is empty", "such as cluster.managers")
+    return segments
 
 
-def assign(data: Any, path: str, value: Any) -> tuple[Any, Path]:
-    """Set the value at a path.
+def set_value_at_path(data: Any, path: str, value: Any) -> tuple[Any, Path]:
+    """Return a copy of `data` with the value at `path` replaced.
 
     Returns:
-        The changed data, and the path in it that was set.
+        The changed data, and the resolved path that was set.
 
     Raises:
-        BadPath: a step that names nothing.
+        SettingPathError: The path is malformed, or can't be resolved in the data.
     """
-    return _assign(data, steps(path), value, ())
+    return _set_nested_value(data, split_path(path), value, ())
 
 
-def _assign(data: Any, rest: list[str], value: Any, done: Path) -> tuple[Any, Path]:
+def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> tuple[Any, Path]:
     if not rest:
-        return value, done
+        return value, prefix
     if isinstance(data, list):
-        index = _index(data, rest[0], done)
-        changed, found = _assign(data[index], rest[1:], value, (*done, index))
-        return [*data[:index], changed, *data[index + 1 :]], found
+        index = _find_list_item_index(data, rest[0], prefix)
+        changed, resolved = _set_nested_value(data[index], rest[1:], value, (*prefix, index))
+        return [*data[:index], changed, *data[index + 1 :]], resolved
     if data is None:
         data = {}
     if not isinstance(data, Mapping):
-        where = ".".join(str(part) for part in done)
+        where = ".".join(str(part) for part in prefix)
         hint = f"write {where} as a mapping in the file first"
-        raise BadPath(f"{where} is {describe(data)}: nothing in it can be set", hint)
-    key, rest = _key(data, rest)
-    changed, found = _assign(data.get(key), rest, value, (*done, key))
-    return {**data, key: changed}, found
+        raise SettingPathError(f"{where} is {describe_value(data)}, so it has no keys to set", hint)
+    key, rest = _find_longest_matching_key(data, rest)
+    changed, resolved = _set_nested_value(data.get(key), rest, value, (*prefix, key))
+    return {**data, key: changed}, resolved
 
 
-def _key(data: Mapping[str, Any], rest: list[str]) -> tuple[str, list[str]]:
-    """Return the longest key that the steps begin with, and the other steps. Keys may hold dots."""
+def _find_longest_matching_key(data: Mapping[str, Any], rest: list[str]) -> tuple[str, list[str]]:
+    """Return the longest key that matches the leading path segments, and the remaining segments.
+
+    A key may contain dots, and so span several segments.
+    """
     for count in range(len(rest), 0, -1):
         joined = ".".join(rest[:count])
         if joined in data:
@@ -110,18 +119,20 @@ def _key(data: Mapping[str, Any], rest: list[str]) -> tuple[str, list[str]]:
     return rest[0], rest[1:]
 
 
-def _index(items: list[Any], step: str, done: Path) -> int:
-    names = [_name(item) for item in items]
+def _find_list_item_index(items: list[Any], step: str, prefix: Path) -> int:
+    names = [_get_item_name(item) for item in items]
     if step in names:
         return names.index(step)
     if step.isdecimal() and int(step) < len(items):
         return int(step)
-    where = ".".join(str(part) for part in done) or "the list"
+    where = ".".join(str(part) for part in prefix) or "the list"
     hint = did_you_mean(step, [name for name in names if name])
-    raise BadPath(f"{where} has nothing named '{step}'", hint or "name it by its id")
+    raise SettingPathError(
+        f"{where} has no item named '{step}'", hint or "refer to the item by its id"
+    )
 
 
-def _name(item: Any) -> str:
+def _get_item_name(item: Any) -> str:
     if not isinstance(item, Mapping):
         return ""
     return str(item.get("id") or item.get("name") or "")

@@ -2,7 +2,7 @@
 
 pydantic reports a path in the data (`("events", 3, "scale", "web")`); the document maps it to a
 position in the file. A problem points at the invalid value, at the unknown key, or at the mapping
-that lacks a required key.
+in which a required key is missing.
 
 Invariant: none of pydantic's messages or URLs reach the user.
 """
@@ -19,13 +19,13 @@ from pydantic_core import ErrorDetails
 
 from simswarm.files.problems import Place, Problem, did_you_mean
 from simswarm.files.yamltext import Document, Path
-from simswarm.scenario.grammar.forms import describe
+from simswarm.scenario.grammar.forms import describe_value
 from simswarm.scenario.grammar.suggestions import suggest_key
 from simswarm.swarm.base.time import format_duration
 
 MAX_LISTED_KEYS = 12
 """Maximum number of valid keys listed in the hint for an unknown key."""
-COMMA_HINT = "a comma ended the value: quote it or use one line per key"
+COMMA_HINT = "YAML split the value at a comma; quote it or use one line per key"
 _LIMITS = {
     "greater_than_equal": ("ge", "at least"),
     "greater_than": ("gt", "more than"),
@@ -35,7 +35,7 @@ _LIMITS = {
 
 
 class Translator:
-    """Translates the errors of one part of a document.
+    """Converts the pydantic validation errors of a document section to user-facing problems.
 
     Args:
         document: The parsed file.
@@ -48,52 +48,52 @@ class Translator:
         self._document, self._base, self._model, self._data = document, base, model, data
 
     def problems(self, error: ValidationError) -> list[Problem]:
-        """Convert all errors to problems with their places."""
-        return [self._problem(details) for details in error.errors(include_url=False)]
+        """Convert all validation errors to problems with source positions."""
+        return [self._translate_error(details) for details in error.errors(include_url=False)]
 
-    def _problem(self, details: ErrorDetails) -> Problem:
+    def _translate_error(self, details: ErrorDetails) -> Problem:
         kind, loc = details["type"], details["loc"]
         context: dict[str, Any] = details.get("ctx", {})
         if re.fullmatch(r"[EW]\d{3}", kind):
-            place = self._custom_error_place(loc, context)
+            place = self._locate_custom_error(loc, context)
             return self._document.problem(kind, context["message"], place, context["hint"])
         if kind == "extra_forbidden":
-            return self._unknown_key(loc)
+            return self._translate_unknown_key(loc)
         if kind == "missing":
             message = f"'{loc[-1]}' is missing"
-            return self._document.problem("E102", message, self._place(loc[:-1]))
-        code, message, hint = self._wrong_value(kind, context, details["input"])
+            return self._document.problem("E102", message, self._locate_value(loc[:-1]))
+        code, message, hint = self._describe_invalid_value(kind, context, details["input"])
         if loc == ("simswarm",):
-            message = f"version {describe(details['input'])} of the format is not known"
-            code, hint = "E004", "this reader knows version 1: simswarm: 1"
-        return self._document.problem(code, message, self._place(loc), hint)
+            message = f"version {describe_value(details['input'])} of the format is not supported"
+            code, hint = "E004", "the only supported version is 1; write `simswarm: 1`"
+        return self._document.problem(code, message, self._locate_value(loc), hint)
 
-    def _place(self, loc: tuple[int | str, ...], *, key: bool = False) -> Place:
+    def _locate_value(self, loc: tuple[int | str, ...], *, key: bool = False) -> Place:
         return self._document.place((*self._base, *loc), key=key)
 
-    def _custom_error_place(self, loc: tuple[int | str, ...], context: Mapping[str, Any]) -> Place:
+    def _locate_custom_error(self, loc: tuple[int | str, ...], context: Mapping[str, Any]) -> Place:
         """Locate an error of simswarm's own validators, whose context may narrow the position."""
         if "key" in context:
-            return self._place((*loc, context["key"]), key=True)
+            return self._locate_value((*loc, context["key"]), key=True)
         if "item" in context:
-            return self._place((*loc, *context["item"]))
+            return self._locate_value((*loc, *context["item"]))
         if "offset" in context:
             path = (*self._base, *loc)
             return self._document.within(path, context["offset"], context.get("length", 1))
-        return self._place(loc)
+        return self._locate_value(loc)
 
-    def _unknown_key(self, loc: tuple[int | str, ...]) -> Problem:
+    def _translate_unknown_key(self, loc: tuple[int | str, ...]) -> Problem:
         name = str(loc[-1])
         parent = (*self._base, *loc[:-1])
-        cut = self._document.is_flow(parent) and _is_value_fragment(name)
-        known = known_keys(self._model, loc[:-1])
+        cut = self._document.is_flow(parent) and _looks_like_comma_split_value(name)
+        known = list_valid_keys(self._model, loc[:-1])
         hint = COMMA_HINT if cut else suggest_key(name, known)
         if not hint and 0 < len(known) <= MAX_LISTED_KEYS:
             hint = f"keys are {', '.join(known)}"
-        place = self._place(loc, key=True)
+        place = self._locate_value(loc, key=True)
         return self._document.problem("E101", f"unknown key '{name}'", place, hint)
 
-    def _wrong_value(
+    def _describe_invalid_value(
         self, kind: str, context: Mapping[str, Any], value: object
     ) -> tuple[str, str, str]:
         """Return the code, message and hint for an invalid value."""
@@ -101,55 +101,59 @@ class Translator:
             words = re.findall(r"'([^']*)'|(\d+)", str(context["expected"]))
             known = [text or number for text, number in words]
             hint = did_you_mean(str(value), known) or "one of: " + ", ".join(known)
-            return "E104", f"{describe(value)} is not known here", hint
+            return "E104", f"{describe_value(value)} is not a valid value here", hint
         if kind in _LIMITS:
             name, relation = _LIMITS[kind]
             limit = context[name]
             if isinstance(value, str):  # durations are the only strings with a range
                 limit = format_duration(limit)
-            return "E105", f"{describe(value)} is out of range: {relation} {limit}", ""
+            return "E105", f"{describe_value(value)} is out of range: {relation} {limit}", ""
         if kind in ("model_type", "mapping_type", "dict_type", "model_attributes_type"):
-            return "E103", f"expected keys and values, found {describe(value)}", ""
+            return "E103", f"expected a mapping, found {describe_value(value)}", ""
         if kind in ("tuple_type", "list_type"):
-            return "E103", f"expected a list, found {describe(value)}", "write it in [ ]"
+            return (
+                "E103",
+                f"expected a list, found {describe_value(value)}",
+                "enclose the value in [ ]",
+            )
         if kind == "too_short":
-            return "E103", "at least one is needed here", ""
-        return "E103", f"{describe(value)} is not what belongs here", ""
+            return "E103", "expected at least one item", ""
+        return "E103", f"{describe_value(value)} has the wrong type for this key", ""
 
 
-def _is_value_fragment(name: str) -> bool:
-    """Return True if a key looks like the rest of an unquoted value after a comma."""
+def _looks_like_comma_split_value(name: str) -> bool:
+    """Return True if an unknown key looks like part of a value that YAML split at a comma."""
     return bool(re.search(r"[\s=)(]", name))
 
 
-def known_keys(model: type[BaseModel], loc: tuple[int | str, ...]) -> list[str]:
+def list_valid_keys(model: type[BaseModel], loc: tuple[int | str, ...]) -> list[str]:
     """Return the valid keys at the path `loc`; empty if no model describes that path."""
     annotation: Any = model
     for part in loc:
-        annotation = _child_annotation(annotation, part)
-    return list(_fields(annotation))
+        annotation = _get_child_annotation(annotation, part)
+    return list(_get_model_fields(annotation))
 
 
-def _child_annotation(annotation: Any, part: int | str) -> Any:
+def _get_child_annotation(annotation: Any, part: int | str) -> Any:
     """Return the type annotation of the child with this key or index."""
     if isinstance(annotation, type) and issubclass(annotation, RootModel):
-        return _child_annotation(annotation.model_fields["root"].annotation, part)
-    if (field := _fields(annotation).get(str(part))) is not None:
+        return _get_child_annotation(annotation.model_fields["root"].annotation, part)
+    if (field := _get_model_fields(annotation).get(str(part))) is not None:
         return field.annotation
     arguments = get_args(annotation)
     if get_origin(annotation) is tuple:
         return arguments[0]
     if get_origin(annotation) in (dict, Mapping):
         return arguments[1]
-    inner = (_child_annotation(argument, part) for argument in arguments)
+    inner = (_get_child_annotation(argument, part) for argument in arguments)
     return next((child for child in inner if child is not None), None)
 
 
-def _fields(annotation: Any) -> dict[str, FieldInfo]:
+def _get_model_fields(annotation: Any) -> dict[str, FieldInfo]:
     """Return the fields of the model in an annotation, by their keys in the file."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         fields = annotation.model_fields
         return {field.alias or name: field for name, field in fields.items() if name != "root"}
     if get_origin(annotation) in (tuple, dict, Mapping):
         return {}
-    return next((found for arg in get_args(annotation) if (found := _fields(arg))), {})
+    return next((found for arg in get_args(annotation) if (found := _get_model_fields(arg))), {})

@@ -1,1 +1,1 @@
-"""The endpoints of the Engine API, by kind of object. Each module has a table `ROUTES`."""
+"""The Engine API's request handlers, grouped by object type; each module exports `ROUTES`."""

@@ -1,6 +1,7 @@
-"""The volumes of the swarm (API 1.42 and later), which share `/volumes` with those of a node.
+"""Serve cluster volumes (API 1.42 and later), which share `/volumes` with local volumes.
 
-A node's own volume is found first. Other requests are passed on to the handlers for those.
+A local volume takes precedence over a cluster volume of the same name. Requests that don't concern
+a cluster volume are delegated to the handlers in `volumes.py`.
 
 Source: moby api/server/router/volume, daemon/cluster/volumes.go, daemon/cluster/convert/volume.go.
 """
@@ -11,10 +12,10 @@ from typing import Any, Literal
 
 from starlette.responses import Response
 
-from simswarm.docker.api.errors import ApiError, api_error
-from simswarm.docker.api.object_json import SHARING, Json, enum_name, volume_json
+from simswarm.docker.api.errors import ApiError, to_api_error
+from simswarm.docker.api.object_json import SHARING, Json, enum_name, volume_to_json
 from simswarm.docker.errors import Refusal
-from simswarm.docker.units import pretty_time
+from simswarm.docker.units import format_pretty_time
 from simswarm.serve.endpoints.volumes import ROUTES as LOCAL
 from simswarm.serve.request import ApiRequest, Routes, json_response, resolve
 from simswarm.swarm.base.values import labels, replace
@@ -29,119 +30,134 @@ _SHARING = {word: item for item, word in SHARING.items()}
 
 
 def _has_cluster_volumes(request: ApiRequest) -> bool:
-    return request.api.asked >= 42 and request.node.manager is not None
+    return request.api.requested >= 42 and request.node.manager is not None
 
 
-def _is_local(request: ApiRequest) -> bool:
-    """Return True if only a volume of the node can be meant."""
+def _is_local_volume_request(request: ApiRequest) -> bool:
+    """Return True if the request refers to a local volume, or cluster volumes are unavailable."""
     return not _has_cluster_volumes(request) or request.ref in request.daemon.volumes
 
 
-async def _all(request: ApiRequest) -> tuple[Volume, ...]:
+async def _fetch_cluster_volumes(request: ApiRequest) -> tuple[Volume, ...]:
     return (await request.ask(control.ListVolumes(), control.VolumeList)).volumes
 
 
-def _json(request: ApiRequest, volume: Volume) -> Json:
-    shown = volume_json(volume)
-    shown["ClusterVolume"] |= request.metadata(volume)
-    spec, sent = shown["ClusterVolume"]["Spec"], request.state.extras.get(volume.id)
-    if sent is not None:  # The model has no file system, and doesn't tell empty from absent.
+def _cluster_volume_to_json(request: ApiRequest, volume: Volume) -> Json:
+    data = volume_to_json(volume)
+    data["ClusterVolume"] |= request.metadata(volume)
+    spec, sent_spec = data["ClusterVolume"]["Spec"], request.state.extras.get(volume.id)
+    if sent_spec is not None:
+        # The model has no file system settings, and doesn't distinguish empty from absent fields.
         spec["AccessMode"] |= {
-            key: one for key, one in sent["AccessMode"].items() if "Volume" in key
+            key: value for key, value in sent_spec["AccessMode"].items() if "Volume" in key
         }
-        for key in {"AccessibilityRequirements", "CapacityRange"} - sent.keys():
+        for key in {"AccessibilityRequirements", "CapacityRange"} - sent_spec.keys():
             del spec[key]
-    created = pretty_time(shown["ClusterVolume"]["CreatedAt"]).removesuffix("utc") + "UTC"
-    return shown | {"CreatedAt": created}
+    created = format_pretty_time(data["ClusterVolume"]["CreatedAt"]).removesuffix("utc") + "UTC"
+    return data | {"CreatedAt": created}
 
 
-async def _list(request: ApiRequest) -> Any:
-    """List both kinds. As in dockerd, filters apply only to the node's volumes."""
-    found = await LOCAL["GET /volumes"](request)
+async def _list_volumes(request: ApiRequest) -> Any:
+    """List local and cluster volumes. As in dockerd, filters apply only to local volumes."""
+    local = await LOCAL["GET /volumes"](request)
     if not _has_cluster_volumes(request):
-        return found
+        return local
     try:
-        own = [_json(request, volume) for volume in await _all(request)]
+        cluster_volumes = [
+            _cluster_volume_to_json(request, volume)
+            for volume in await _fetch_cluster_volumes(request)
+        ]
     except Refusal as refusal:
-        return found | {"Warnings": [api_error(refusal.error).message]}
-    return found | {"Volumes": [*found["Volumes"], *own]}
+        return local | {"Warnings": [to_api_error(refusal.error).message]}
+    return local | {"Volumes": [*local["Volumes"], *cluster_volumes]}
 
 
-async def _inspect(request: ApiRequest) -> Any:
-    if _is_local(request):
+async def _inspect_volume(request: ApiRequest) -> Any:
+    if _is_local_volume_request(request):
         return await LOCAL["GET /volumes/{ref}"](request)
-    return _json(request, resolve("volume", request.ref, await _all(request)))
-
-
-def _access(given: Json | None) -> AccessMode | None:
-    if given is None:
-        return None
-    kind: Literal["mount", "block", ""] = (
-        "mount" if "MountVolume" in given else "block" if "BlockVolume" in given else ""
+    return _cluster_volume_to_json(
+        request, resolve("volume", request.ref, await _fetch_cluster_volumes(request))
     )
-    scope = Scope.MULTI if given["Scope"] == "multi" else Scope.SINGLE
-    return AccessMode(kind, scope, _SHARING.get(given["Sharing"], Sharing.NONE))
 
 
-def _spec(body: Json) -> VolumeSpec:
-    given = body["ClusterVolumeSpec"]
-    places, capacity = given.get("AccessibilityRequirements", {}), given.get("CapacityRange", {})
+def _parse_access_mode(mode: Json | None) -> AccessMode | None:
+    if mode is None:
+        return None
+    kind: Literal["mount", "block", ""] = ""
+    if "MountVolume" in mode:
+        kind = "mount"
+    elif "BlockVolume" in mode:
+        kind = "block"
+    scope = Scope.MULTI if mode["Scope"] == "multi" else Scope.SINGLE
+    return AccessMode(kind, scope, _SHARING.get(mode["Sharing"], Sharing.NONE))
+
+
+def _parse_volume_spec(body: Json) -> VolumeSpec:
+    spec = body["ClusterVolumeSpec"]
+    topology, capacity = spec.get("AccessibilityRequirements", {}), spec.get("CapacityRange", {})
     return VolumeSpec(
         body.get("Name", ""),
         Driver(body.get("Driver", ""), labels(body["DriverOpts"])),
         labels(body["Labels"]),
-        given["Group"],
-        _access(given.get("AccessMode")),
-        _AVAILABILITY.get(given["Availability"], Availability.ACTIVE),
-        tuple(VolumeSecret(item["Key"], item["Secret"]) for item in given["Secrets"]),
-        tuple(labels(item["Segments"]) for item in places.get("Requisite", ())),
-        tuple(labels(item["Segments"]) for item in places.get("Preferred", ())),
+        spec["Group"],
+        _parse_access_mode(spec.get("AccessMode")),
+        _AVAILABILITY.get(spec["Availability"], Availability.ACTIVE),
+        tuple(VolumeSecret(item["Key"], item["Secret"]) for item in spec["Secrets"]),
+        tuple(labels(item["Segments"]) for item in topology.get("Requisite", ())),
+        tuple(labels(item["Segments"]) for item in topology.get("Preferred", ())),
         capacity.get("RequiredBytes", 0),
         capacity.get("LimitBytes", 0),
     )
 
 
-async def _create(request: ApiRequest) -> Any:
+async def _create_volume(request: ApiRequest) -> Any:
     body = request.body("request.VolumeCreateBody")
-    if request.api.asked < 42 or "ClusterVolumeSpec" not in body:
+    if request.api.requested < 42 or "ClusterVolumeSpec" not in body:
         return await LOCAL["POST /volumes/create"](request)
-    volume = (await request.ask(control.CreateVolume(_spec(body)), control.VolumeResult)).volume
+    volume = (
+        await request.ask(control.CreateVolume(_parse_volume_spec(body)), control.VolumeResult)
+    ).volume
     request.state.extras[volume.id] = body["ClusterVolumeSpec"]
-    return json_response(_json(request, volume), 201)
+    return json_response(_cluster_volume_to_json(request, volume), 201)
 
 
-async def _update(request: ApiRequest) -> None:
-    """Change a volume's availability. As in dockerd, that works only if the path has its id."""
+async def _update_volume(request: ApiRequest) -> None:
+    """Update a cluster volume's availability. As in dockerd, the path must contain its id."""
     if request.api.newest < 42:
         raise ApiError(404, "page not found")
     if request.node.manager is None:
         text = "volume update only valid for cluster volumes, but swarm is unavailable"
         raise ApiError(503, text)
-    version, body = request.object_version("swarm object"), request.body("request.VolumeUpdateBody")
-    spec = resolve("volume", request.ref, await _all(request)).spec
-    wanted = _AVAILABILITY.get(body["Spec"]["Availability"], spec.availability)
-    update = control.UpdateVolume(request.ref, version, replace(spec, availability=wanted))
+    version, body = (
+        request.parse_object_version("swarm object"),
+        request.body("request.VolumeUpdateBody"),
+    )
+    spec = resolve("volume", request.ref, await _fetch_cluster_volumes(request)).spec
+    availability = _AVAILABILITY.get(body["Spec"]["Availability"], spec.availability)
+    update = control.UpdateVolume(request.ref, version, replace(spec, availability=availability))
     await request.ask(update, control.VolumeResult)
 
 
-async def _remove(request: ApiRequest) -> Any:
-    if _is_local(request):
+async def _remove_volume(request: ApiRequest) -> Any:
+    if _is_local_volume_request(request):
         return await LOCAL["DELETE /volumes/{ref}"](request)
     try:
-        volume = resolve("volume", request.ref, await _all(request))
+        volume = resolve("volume", request.ref, await _fetch_cluster_volumes(request))
     except ApiError as error:
-        if error.status != 404 or not request.flag("force"):
+        if error.status != 404 or not request.parse_bool("force"):
             raise
     else:
-        await request.ask(control.RemoveVolume(volume.id, request.flag("force")), control.Removed)
+        await request.ask(
+            control.RemoveVolume(volume.id, request.parse_bool("force")), control.Removed
+        )
     return Response(status_code=204)
 
 
 ROUTES: Routes = {
-    "GET /volumes": _list,
-    "POST /volumes/create": _create,
-    "GET /volumes/{ref}": _inspect,
-    "PUT /volumes/{ref}": _update,
-    "DELETE /volumes/{ref}": _remove,
+    "GET /volumes": _list_volumes,
+    "POST /volumes/create": _create_volume,
+    "GET /volumes/{ref}": _inspect_volume,
+    "PUT /volumes/{ref}": _update_volume,
+    "DELETE /volumes/{ref}": _remove_volume,
 }
-"""They replace the same routes for a node's volumes."""
+"""The `/volumes` routes. They override the local volume routes with the same paths."""

@@ -1,41 +1,48 @@
-"""Containers as JSON of the Engine API. Settings that aren't simulated have Docker's defaults."""
+"""Convert containers to Engine API JSON, using Docker's defaults for unsimulated settings."""
 
 from __future__ import annotations
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, omit_empty
-from simswarm.docker.api.service_json import health_json, mount_json
-from simswarm.docker.units import human_duration
-from simswarm.serve.daemons import LocalContainer, long_id
+from simswarm.docker.api.service_json import health_check_to_json, mount_to_json
+from simswarm.docker.units import format_human_duration
+from simswarm.serve.daemons import LocalContainer, make_docker_id
 from simswarm.serve.endpoints.images import IMAGE_CONFIG
 from simswarm.serve.endpoints.network_views import (
     PREDEFINED,
-    endpoint_json,
-    endpoints_of,
+    build_endpoint_json,
+    find_container_task,
+    get_endpoints,
     host_ports,
-    task_of,
 )
-from simswarm.serve.local_volumes import volume_name, volume_path
-from simswarm.serve.probes import Probes
+from simswarm.serve.local_volumes import get_volume_name, get_volume_path
+from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.request import NEVER, ApiRequest
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.worlds.sim.machine.containers import Container
 
 
-def _each(names: str, value: object) -> Json:
+def _map_names_to_value(names: str, value: object) -> Json:
+    """Return a dictionary that maps each of the space-separated names to `value`."""
     return dict.fromkeys(names.split(), value)
 
 
 _HOST_CONFIG = {
-    **_each("Binds VolumesFrom Links Devices DeviceCgroupRules DeviceRequests", None),
-    **_each("BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps MemorySwappiness", None),
-    **_each("BlkioDeviceReadIOps BlkioDeviceWriteIOps", None),
-    **_each("ContainerIDFile VolumeDriver Cgroup PidMode UTSMode UsernsMode CgroupParent", ""),
-    **_each("CpusetCpus CpusetMems", ""),
-    **_each("CpuShares BlkioWeight CpuPeriod CpuQuota CpuRealtimePeriod CpuCount", 0),
-    **_each("CpuRealtimeRuntime KernelMemory KernelMemoryTCP MemoryReservation MemorySwap", 0),
-    **_each("CpuPercent IOMaximumIOps IOMaximumBandwidth", 0),
-    **_each("Privileged PublishAllPorts OomKillDisable", False),
+    **_map_names_to_value("Binds VolumesFrom Links Devices DeviceCgroupRules DeviceRequests", None),
+    **_map_names_to_value(
+        "BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps MemorySwappiness", None
+    ),
+    **_map_names_to_value("BlkioDeviceReadIOps BlkioDeviceWriteIOps", None),
+    **_map_names_to_value(
+        "ContainerIDFile VolumeDriver Cgroup PidMode UTSMode UsernsMode CgroupParent", ""
+    ),
+    **_map_names_to_value("CpusetCpus CpusetMems", ""),
+    **_map_names_to_value("CpuShares BlkioWeight CpuPeriod CpuQuota CpuRealtimePeriod CpuCount", 0),
+    **_map_names_to_value(
+        "CpuRealtimeRuntime KernelMemory KernelMemoryTCP MemoryReservation MemorySwap", 0
+    ),
+    **_map_names_to_value("CpuPercent IOMaximumIOps IOMaximumBandwidth", 0),
+    **_map_names_to_value("Privileged PublishAllPorts OomKillDisable", False),
     "MaskedPaths": [
         *(f"/proc/{name}" for name in ("asound", "acpi", "kcore", "keys", "latency_stats")),
         *(f"/proc/{name}" for name in ("timer_list", "timer_stats", "sched_debug", "scsi")),
@@ -50,35 +57,37 @@ _HOST_CONFIG = {
     "ConsoleSize": [0, 0],
     "Isolation": "default",
 }
-_MEMORY = (
+_MEMORY_COUNTERS = (
     "active_anon active_file cache dirty inactive_anon inactive_file mapped_file pgfault "
     "pgmajfault pgpgin pgpgout rss rss_huge unevictable writeback"
 )
-_DISK = (
+_DISK_COUNTERS = (
     "io_service_bytes io_serviced io_queue io_service_time io_wait_time io_merged io_time sectors"
 )
 _ANY_ADDRESSES = ("0.0.0.0", "::")
-_TRAFFIC = "bytes packets errors dropped"
+_NETWORK_COUNTERS = "bytes packets errors dropped"
 
 
 def find_container(request: ApiRequest, ref: str) -> LocalContainer:
-    """Look a container of the node up by name or by a prefix of its id."""
-    known = request.daemon.containers.values()
-    found = [item for item in known if item.state.config.name == ref.removeprefix("/")]
-    found = found or [item for item in known if ref and item.state.id.startswith(ref)]
-    if len(found) > 1:
+    """Look up a container on the node by name or id prefix."""
+    containers = request.daemon.containers.values()
+    matches = [item for item in containers if item.state.config.name == ref.removeprefix("/")]
+    matches = matches or [item for item in containers if ref and item.state.id.startswith(ref)]
+    if len(matches) > 1:
         raise ApiError(500, f"Multiple IDs found with provided prefix: {ref}")
-    if not found:
+    if not matches:
         raise ApiError(404, f"No such container: {ref}")
-    return found[0]
+    return matches[0]
 
 
-def _status(state: Container) -> str:
-    return "running" if state.running else "created" if state.ended is None else "exited"
+def _get_container_status(state: Container) -> str:
+    if state.running:
+        return "running"
+    return "created" if state.ended is None else "exited"
 
 
-def health_of(state: Container) -> str:
-    """Return Docker's word for a container's health."""
+def get_health_status(state: Container) -> str:
+    """Return a container's health status: `none`, `starting`, `healthy` or `unhealthy`."""
     if state.healthy is None:
         return "none"
     if state.healthy:
@@ -86,124 +95,127 @@ def health_of(state: Container) -> str:
     return "starting" if state.unhealthy_at is None else "unhealthy"
 
 
-def _status_text(state: Container, now: Instant) -> str:
+def _format_status_text(state: Container, now: Instant) -> str:
     if state.running:
-        health = health_of(state).replace("starting", "health: starting")
-        return f"Up {human_duration(now - (state.started or 0))} ({health})".removesuffix(" (none)")
+        health = get_health_status(state).replace("starting", "health: starting")
+        return f"Up {format_human_duration(now - (state.started or 0))} ({health})".removesuffix(
+            " (none)"
+        )
     if state.ended is None:
         return "Created"
-    return f"Exited ({state.exit_code}) {human_duration(now - state.ended)} ago"
+    return f"Exited ({state.exit_code}) {format_human_duration(now - state.ended)} ago"
 
 
-def _mounts(state: Container) -> list[Json]:
-    found = []
+def _build_mounts_json(state: Container) -> list[Json]:
+    mounts = []
     for mount in state.config.mounts:
-        shown = {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
+        entry = {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
         if mount.kind == "volume":
-            name = volume_name(state, mount)
-            shown |= {"Name": name, "Source": volume_path(name), "Driver": "local"}
-        found.append({**shown, "Mode": "", "RW": not mount.read_only, "Propagation": ""})
-    return found
+            name = get_volume_name(state, mount)
+            entry |= {"Name": name, "Source": get_volume_path(name), "Driver": "local"}
+        mounts.append({**entry, "Mode": "", "RW": not mount.read_only, "Propagation": ""})
+    return mounts
 
 
-def _image_name(request: ApiRequest, state: Container) -> str:
-    """Return the name of a container's image, or its id if the name no longer stands for it."""
+def _get_image_name(request: ApiRequest, state: Container) -> str:
+    """Return a container's image name, or the image id if the name no longer refers to it."""
     named = request.host.engine.images.find(state.config.image)
     return state.config.image if named and named.id == state.image.id else state.image.id
 
 
-def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
-    """Convert a container to an entry of the list."""
+def build_container_summary(request: ApiRequest, container: LocalContainer) -> Json:
+    """Convert a container to an entry of the `GET /containers/json` response."""
     state, config = container.state, container.state.config
-    probes = _probes(request, container)
+    probes = _get_current_health_probes(request, container)
     words = (f"'{word}'" if " " in word else word for word in config.command + config.args)
     return {
         "Id": state.id,
         "Names": [f"/{config.name}"],
-        "Image": _image_name(request, state),
+        "Image": _get_image_name(request, state),
         "ImageID": state.image.id,
         "Command": " ".join(words),
-        "Created": request.shown(request.host.wall(container.created)) // SECOND,
+        "Created": request.to_client_time(request.host.wall(container.created)) // SECOND,
         "Ports": [
             {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
             | {"Type": port.protocol}
-            for port in host_ports(task_of(request, container))
+            for port in host_ports(find_container_task(request, container))
             for address in _ANY_ADDRESSES
         ],
         "Labels": dict(config.labels),
-        "State": _status(state),
-        "Status": _status_text(state, request.now),
-        "HostConfig": {"NetworkMode": _network_mode(request, container)},
-        "Health": {"Status": health_of(state), "FailingStreak": probes.failing_streak},
-        "NetworkSettings": {"Networks": endpoints_of(request, container)},
-        "Mounts": _mounts(state),
+        "State": _get_container_status(state),
+        "Status": _format_status_text(state, request.now),
+        "HostConfig": {"NetworkMode": _get_network_mode(request, container)},
+        "Health": {"Status": get_health_status(state), "FailingStreak": probes.failing_streak},
+        "NetworkSettings": {"Networks": get_endpoints(request, container)},
+        "Mounts": _build_mounts_json(state),
     }
 
 
-def _probes(request: ApiRequest, container: LocalContainer) -> Probes:
-    request.daemon.follow_probes(request.host, container, request.now)
+def _get_current_health_probes(request: ApiRequest, container: LocalContainer) -> ProbeHistory:
+    request.daemon.update_probes(request.host, container, request.now)
     return container.probes
 
 
-def _health(request: ApiRequest, container: LocalContainer) -> Json:
+def _build_health_state_json(request: ApiRequest, container: LocalContainer) -> Json:
     if container.state.healthy is None:
         return {}
-    probes = _probes(request, container)
+    probes = _get_current_health_probes(request, container)
     log = [
         dict.fromkeys(("Start", "End"), request.timestamp(request.host.wall(probe.at)))
         | {"ExitCode": probe.exit_code, "Output": probe.output}
         for probe in probes.log
     ]
-    status = health_of(container.state)
+    status = get_health_status(container.state)
     return {"Status": status, "FailingStreak": probes.failing_streak, "Log": log}
 
 
-def _network_mode(request: ApiRequest, container: LocalContainer) -> str:
+def _get_network_mode(request: ApiRequest, container: LocalContainer) -> str:
     is_named = container.network_mode == "default" and request.api.newest >= 45
     return "bridge" if is_named else container.network_mode
 
 
-def details_json(request: ApiRequest, container: LocalContainer) -> Json:
-    """Convert a container as `docker inspect` shows it."""
+def build_container_details(request: ApiRequest, container: LocalContainer) -> Json:
+    """Convert a container to the JSON that `docker inspect` shows."""
 
     def timestamp(at: Instant | None) -> str:
         return NEVER if at is None else request.timestamp(request.host.wall(at))
 
     state, config = container.state, container.state.config
-    words, folder = config.command + config.args, f"/var/lib/docker/containers/{state.id}"
+    words, directory = config.command + config.args, f"/var/lib/docker/containers/{state.id}"
     return {
         "Id": state.id,
         "Created": timestamp(container.created),
         "Path": words[0] if words else "",
         "Args": words[1:],
         "State": {
-            "Status": _status(state),
+            "Status": _get_container_status(state),
             "Running": state.running,
-            **_each("Paused Restarting OOMKilled Dead", False),
+            **_map_names_to_value("Paused Restarting OOMKilled Dead", False),
             "Pid": int(state.running),
             "ExitCode": state.exit_code or 0,
             "Error": "",
             "StartedAt": timestamp(state.started),
             "FinishedAt": timestamp(state.ended),
-            **omit_empty(Health=_health(request, container)),
+            **omit_empty(Health=_build_health_state_json(request, container)),
         },
         "Image": state.image.id,
-        "ResolvConfPath": f"{folder}/resolv.conf",
-        "HostnamePath": f"{folder}/hostname",
-        "HostsPath": f"{folder}/hosts",
-        "LogPath": f"{folder}/{state.id}-json.log",
+        "ResolvConfPath": f"{directory}/resolv.conf",
+        "HostnamePath": f"{directory}/hostname",
+        "HostsPath": f"{directory}/hosts",
+        "LogPath": f"{directory}/{state.id}-json.log",
         "Name": f"/{config.name}",
         "RestartCount": 0,
         "Driver": "overlay2",
         "Platform": "linux",
-        **_each("MountLabel ProcessLabel AppArmorProfile", ""),
+        **_map_names_to_value("MountLabel ProcessLabel AppArmorProfile", ""),
         "ExecIDs": None,
-        "HostConfig": _host_config(request, container),
+        "HostConfig": _build_host_config(request, container),
         "GraphDriver": {
-            "Data": _each("LowerDir MergedDir UpperDir WorkDir", "") | {"ID": state.id},
+            "Data": _map_names_to_value("LowerDir MergedDir UpperDir WorkDir", "")
+            | {"ID": state.id},
             "Name": "overlay2",
         },
-        "Mounts": _mounts(state),
+        "Mounts": _build_mounts_json(state),
         "Config": {
             **IMAGE_CONFIG,
             "Hostname": config.hostname or state.id[:12],
@@ -211,7 +223,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Tty": config.options.tty,
             "OpenStdin": config.options.open_stdin,
             "StdinOnce": container.stdin_once,
-            **omit_empty(Healthcheck=config.health and health_json(config.health)),
+            **omit_empty(Healthcheck=config.health and health_check_to_json(config.health)),
             "Env": config.env,
             "Cmd": config.args or None,
             "Image": config.image,
@@ -219,27 +231,29 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Entrypoint": config.command or None,
             "Labels": dict(config.labels),
         },
-        "NetworkSettings": _network_settings(request, container),
+        "NetworkSettings": _build_network_settings(request, container),
     }
 
 
-def usage_json(request: ApiRequest, container: LocalContainer) -> Json:
-    """Return the counters of `docker stats`, which are all 0, and the container's limits."""
+def build_container_stats(request: ApiRequest, container: LocalContainer) -> Json:
+    """Return the `docker stats` data: the container's limits, and usage counters of 0."""
     machine = request.host.config.description.resources
     cpus = max(1, machine.nano_cpus // 10**9)
-    times = _each("total_usage usage_in_kernelmode usage_in_usermode", 0)
+    times = _map_names_to_value("total_usage usage_in_kernelmode usage_in_usermode", 0)
     cpu = {
         "cpu_usage": times | {"percpu_usage": [0] * cpus},
         "system_cpu_usage": 0,
         "online_cpus": cpus,
-        "throttling_data": _each("periods throttled_periods throttled_time", 0),
+        "throttling_data": _map_names_to_value("periods throttled_periods throttled_time", 0),
     }
-    memory = {f"{prefix}{name}": 0 for prefix in ("", "total_") for name in _MEMORY.split()}
+    memory = {
+        f"{prefix}{name}": 0 for prefix in ("", "total_") for name in _MEMORY_COUNTERS.split()
+    }
     limit = container.state.config.memory_bytes or machine.memory_bytes
-    memory |= _each("hierarchical_memory_limit hierarchical_memsw_limit", limit)
-    traffic = (f"{way}_{name}" for way in ("rx", "tx") for name in _TRAFFIC.split())
+    memory |= _map_names_to_value("hierarchical_memory_limit hierarchical_memsw_limit", limit)
+    traffic = (f"{way}_{name}" for way in ("rx", "tx") for name in _NETWORK_COUNTERS.split())
     return {
-        "blkio_stats": {f"{name}_recursive": [] for name in _DISK.split()},
+        "blkio_stats": {f"{name}_recursive": [] for name in _DISK_COUNTERS.split()},
         "num_procs": 0,
         "storage_stats": {},
         "cpu_stats": cpu,
@@ -249,15 +263,16 @@ def usage_json(request: ApiRequest, container: LocalContainer) -> Json:
     }
 
 
-def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
-    config, task = container.state.config, task_of(request, container)
+def _build_host_config(request: ApiRequest, container: LocalContainer) -> Json:
+    config, task = container.state.config, find_container_task(request, container)
     options = config.options
     driver = "" if task is None else task.log_driver
-    mounts = [mount_json(one) for one in (task.spec.container.mounts if task else ())]
+    mounts = [mount_to_json(mount) for mount in (task.spec.container.mounts if task else ())]
     hosts = [line.split() for line in options.hosts]
+    restart_policy = "no" if request.api.newest >= 44 else ""
     return _HOST_CONFIG | {
         "LogConfig": {"Type": driver or "json-file", "Config": dict(options.log_options)},
-        "RestartPolicy": {"Name": "no" * (request.api.newest >= 44), "MaximumRetryCount": 0},
+        "RestartPolicy": {"Name": restart_policy, "MaximumRetryCount": 0},
         "OomScoreAdj": options.oom_score_adj,
         "SecurityOpt": (options.security and options.security.options) or None,
         "AutoRemove": container.auto_remove,
@@ -278,29 +293,29 @@ def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
         ],
         **omit_empty(Init=options.init, Sysctls=dict(options.sysctls), Mounts=mounts),
         **container.settings,
-        "NetworkMode": _network_mode(request, container),
+        "NetworkMode": _get_network_mode(request, container),
     }
 
 
-def _with_names(request: ApiRequest, state: Container, endpoint: Json) -> Json:
-    """Add a container's names in a network. Before API 1.45, its short id is an alias."""
+def _add_dns_names(request: ApiRequest, state: Container, endpoint: Json) -> Json:
+    """Add a container's DNS names to an endpoint. Before API 1.45, its short id is an alias."""
     if request.api.newest < 44:
         return endpoint
-    own = [state.id[:12], state.config.hostname or state.id[:12]]
-    aliases = [alias for alias in endpoint["Aliases"] or () if alias != own[0]]
-    names = list(dict.fromkeys([state.config.name, *aliases, *own]))
-    if request.api.asked < 45:
-        aliases = list(dict.fromkeys(aliases + own))
+    default_names = [state.id[:12], state.config.hostname or state.id[:12]]
+    aliases = [alias for alias in endpoint["Aliases"] or () if alias != default_names[0]]
+    names = list(dict.fromkeys([state.config.name, *aliases, *default_names]))
+    if request.api.requested < 45:
+        aliases = list(dict.fromkeys(aliases + default_names))
     return endpoint | {"Aliases": aliases or None, "DNSNames": names}
 
 
-def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
-    sandbox = long_id(container.state.id)
+def _build_network_settings(request: ApiRequest, container: LocalContainer) -> Json:
+    sandbox = make_docker_id(container.state.id)
     endpoints = {
-        name: endpoint if name in PREDEFINED else _with_names(request, container.state, endpoint)
-        for name, endpoint in endpoints_of(request, container).items()
+        name: endpoint if name in PREDEFINED else _add_dns_names(request, container.state, endpoint)
+        for name, endpoint in get_endpoints(request, container).items()
     }
-    bridge = endpoints.get("bridge") or endpoint_json("", "", "") | {"EndpointID": ""}
+    bridge = endpoints.get("bridge") or build_endpoint_json("", "", "") | {"EndpointID": ""}
     per_network = (
         "IPAMConfig",
         "Links",
@@ -311,8 +326,8 @@ def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
         "DNSNames",
     )
     return {
-        **_each("Bridge LinkLocalIPv6Address", ""),
-        **_each("SecondaryIPAddresses SecondaryIPv6Addresses", None),
+        **_map_names_to_value("Bridge LinkLocalIPv6Address", ""),
+        **_map_names_to_value("SecondaryIPAddresses SecondaryIPv6Addresses", None),
         "SandboxID": sandbox,
         "SandboxKey": f"/var/run/docker/netns/{sandbox[:12]}",
         "HairpinMode": False,
@@ -321,7 +336,7 @@ def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
             f"{port.target}/{port.protocol}": [
                 {"HostIp": address, "HostPort": str(port.published)} for address in _ANY_ADDRESSES
             ]
-            for port in host_ports(task_of(request, container))
+            for port in host_ports(find_container_task(request, container))
         },
         **{key: value for key, value in bridge.items() if key not in per_network},
         "Networks": endpoints,

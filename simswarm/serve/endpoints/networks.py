@@ -1,6 +1,6 @@
-"""`/networks`: those of the swarm, and those of one node.
+"""Serve the `/networks` endpoints for both swarm-scoped and node-local networks.
 
-Source: moby api/server/router/network and daemon/network.go, as recorded.
+Source: moby api/server/router/network and daemon/network.go, and recorded responses.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from ipaddress import IPv4Network
 
 from starlette.responses import Response
 
-from simswarm.docker.api.errors import ApiError, not_simulated
+from simswarm.docker.api.errors import ApiError, build_not_simulated_error
 from simswarm.docker.api.ipam import check_ipam
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.dates import parse_timestamp
-from simswarm.docker.client.filters import NETWORKS, Test, select
+from simswarm.docker.client.filters import NETWORKS, FilterPredicate, apply_filters
 from simswarm.docker.client.new_networks import check_network
 from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import BadValue
@@ -28,19 +28,19 @@ from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.networks import (
     CONFIG_FROM_LABEL,
     OVERLAY,
-    AddressPlan,
     Driver,
+    IpamConfig,
     NetworkSpec,
     Subnet,
     parse_subnet,
 )
 from simswarm.swarm.wire.control import CreateNetwork, NetworkResult, Removed, RemoveNetwork
 
-_ON_WORKER = (
+_ON_WORKER_MESSAGE = (
     "Cannot create a multi-host network from a worker node. "
     "Please create the network from a manager node."
 )
-_NO_MANAGER = (
+_NOT_MANAGER_MESSAGE = (
     'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '
     "this node to swarm and try again."
 )
@@ -48,21 +48,23 @@ _LOCAL_POOLS = (
     *(f"172.{number}.0.0/16" for number in range(19, 32)),
     *(f"192.168.{number}.0/20" for number in range(0, 256, 16)),
 )
-_PRUNE_FILTERS: Mapping[str, Test] = {
-    "until": lambda item, value: _instant(item["Created"]) <= _instant(value),
+_PRUNE_FILTERS: Mapping[str, FilterPredicate] = {
+    "until": lambda item, value: (
+        _parse_filter_timestamp(item["Created"]) <= _parse_filter_timestamp(value)
+    ),
     "label": NETWORKS["label"],
     "label!": lambda item, value: not NETWORKS["label"](item, value),
 }
 
 
-async def _list(request: ApiRequest) -> object:
+async def _list_networks(request: ApiRequest) -> object:
     def is_built_in(item: Mapping[str, object]) -> bool:
         return item["Name"] in views.PREDEFINED
 
     def is_used(item: Mapping[str, object]) -> bool:
-        return is_built_in(item) or bool(views.members_of(request, dict(item)))
+        return is_built_in(item) or bool(views.find_connected_containers(request, dict(item)))
 
-    tests: Mapping[str, Test] = {
+    tests: Mapping[str, FilterPredicate] = {
         **NETWORKS,
         "name": lambda item, value: (
             NETWORKS["name"](item, value)
@@ -71,17 +73,17 @@ async def _list(request: ApiRequest) -> object:
         "type": lambda item, value: NETWORKS["type"](item, value) != is_built_in(item),
         "dangling": lambda item, value: NETWORKS["dangling"](item, value) != is_used(item),
     }
-    return select(await views.visible_networks(request), request.filters(tests), tests)
+    return apply_filters(await views.list_visible_networks(request), request.filters(tests), tests)
 
 
-async def _inspect(request: ApiRequest) -> Json:
-    verbose = request.strict_flag("verbose")
+async def _inspect_network(request: ApiRequest) -> Json:
+    verbose = request.parse_strict_bool("verbose")
     network = await views.find_network(request, request.ref, request.query("scope"))
     return views.inspect_network(request, network, verbose=verbose)
 
 
-def network_spec(body: Json) -> NetworkSpec:
-    """Convert a decoded `NetworkCreateRequest`."""
+def parse_network_spec(body: Json) -> NetworkSpec:
+    """Convert a decoded `NetworkCreateRequest` to a `NetworkSpec`."""
     plan, source = None, body["ConfigFrom"]["Network"]
     if (ipam := body.get("IPAM")) is not None:
         subnets = tuple(
@@ -89,7 +91,7 @@ def network_spec(body: Json) -> NetworkSpec:
             for item in ipam.get("Config", ())
         )
         driver = Driver(ipam.get("Driver", "default"), labels(ipam.get("Options", {})))
-        plan = AddressPlan(driver, subnets)
+        plan = IpamConfig(driver, subnets)
     return NetworkSpec(
         body["Name"],
         Driver(body["Driver"], labels(body["Options"])),
@@ -102,7 +104,7 @@ def network_spec(body: Json) -> NetworkSpec:
     )
 
 
-def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
+def _check_network_name(request: ApiRequest, body: Json, existing: list[Json]) -> None:
     name, is_old = body["Name"], request.api.newest < 44
     taken = ApiError(409, f"network with name {name} already exists")
     if name in views.PREDEFINED and is_old:
@@ -113,21 +115,23 @@ def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
         raise ApiError(403, f"operation is not permitted on predefined {name} network ")
     is_checked = "CheckDuplicate" in body or not is_old
     if is_checked and is_old and not name:
-        raise taken  # dockerd looks an empty name up as a request for its default network
+        raise taken  # dockerd resolves an empty name to its default network
     if not is_old and not name.strip():
         raise ApiError(400, f"invalid name: {name}")
-    if any(other["Name"] == name and (is_checked or other["Scope"] == "swarm") for other in known):
+    if any(
+        other["Name"] == name and (is_checked or other["Scope"] == "swarm") for other in existing
+    ):
         raise taken
 
 
-async def _create(request: ApiRequest) -> Response:
+async def _create_network(request: ApiRequest) -> Response:
     body = request.body("request.NetworkCreateRequest")
-    driver, known = body["Driver"], await views.visible_networks(request)
-    _check_name(request, body, known)
-    if request.api.asked < 48:
+    driver, existing = body["Driver"], await views.list_visible_networks(request)
+    _check_network_name(request, body, existing)
+    if request.api.requested < 48:
         body.pop("EnableIPv4", None)
     if request.api.newest >= 42 and driver == OVERLAY and request.node.manager is None:
-        raise ApiError(403, _NO_MANAGER)
+        raise ApiError(403, _NOT_MANAGER_MESSAGE)
     if request.api.newest >= 44:
         check_ipam(body)
     if not body.get("EnableIPv4", True):
@@ -139,32 +143,36 @@ async def _create(request: ApiRequest) -> Response:
         raise ApiError(403, f'only one instance of "{driver}" network is allowed')
     if driver == OVERLAY and body["Scope"] == "local":
         raise ApiError(403, "cannot downgrade network scope for overlay networks")
-    spec = network_spec(body)
+    spec = parse_network_spec(body)
     check_network(spec)
     if body["ConfigOnly"] or (driver != OVERLAY and body["Scope"] != "swarm"):
-        id = request.daemon.new_id()
-        views.add_local_network(request, id, _with_subnet(body, known))
-        created = views.summary_of(request.daemon.networks[id])
-        request.daemon.report_network("create", created, request.wall)
+        id = request.daemon.generate_id()
+        views.add_local_network(request, id, _assign_subnet(body, existing))
+        created = views.summarize_network(request.daemon.networks[id])
+        request.daemon.emit_network_event("create", created, request.wall)
     elif request.node.manager is not None:
         id = (await request.ask(CreateNetwork(spec), NetworkResult)).network.id
     elif request.node.agent is not None:
-        raise ApiError(403, _ON_WORKER)
+        raise ApiError(403, _ON_WORKER_MESSAGE)
     else:
         raise ApiError(500, request.node.lifecycle.refusal)
     return json_response({"Id": id, "Warning": ""}, 201)
 
 
-def _with_subnet(body: Json, known: list[Json]) -> Json:
-    """Choose a subnet for a local network that has none; refuse one that is taken."""
+def _assign_subnet(body: Json, existing: list[Json]) -> Json:
+    """Assign a free subnet to a local network that has none; refuse overlapping subnets."""
     if body["ConfigOnly"] or not body.get("EnableIPv4", True):
         return body
     if "Config" in body.get("IPAM", {}):
-        local = [item for item in known if item["Scope"] == "local" and not item["ConfigOnly"]]
-        if any(own.overlaps(other) for own in _subnets([body]) for other in _subnets(local)):
+        local = [item for item in existing if item["Scope"] == "local" and not item["ConfigOnly"]]
+        if any(
+            own.overlaps(other)
+            for own in _collect_subnets([body])
+            for other in _collect_subnets(local)
+        ):
             raise ApiError(403, "Pool overlaps with other one on this address space")
         return body
-    taken = _subnets(known)
+    taken = _collect_subnets(existing)
     for subnet in _LOCAL_POOLS:
         if not any(map(IPv4Network(subnet).overlaps, taken)):
             config = {"Subnet": subnet, "Gateway": subnet.rpartition(".")[0] + ".1"}
@@ -173,12 +181,12 @@ def _with_subnet(body: Json, known: list[Json]) -> Json:
     raise ApiError(404, f"could not find {pool} to assign to the network")
 
 
-def _subnets(networks: list[Json]) -> list[IPv4Network]:
+def _collect_subnets(networks: list[Json]) -> list[IPv4Network]:
     texts = (item["Subnet"] for network in networks for item in network["IPAM"]["Config"] or ())
     return [subnet for subnet in map(parse_subnet, texts) if isinstance(subnet, IPv4Network)]
 
 
-async def _delete(request: ApiRequest, network: Json) -> None:
+async def _delete_network(request: ApiRequest, network: Json) -> None:
     name, id = network["Name"], network["Id"]
     if name in views.PREDEFINED:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be removed")
@@ -190,77 +198,80 @@ async def _delete(request: ApiRequest, network: Json) -> None:
         if request.api.newest >= 49:
             members = views.inspect_network(request, network, verbose=False)["Containers"] or {}
             listed = (
-                f'name:"{one["Name"]}" id:"{one["EndpointID"][:12]}"' for one in members.values()
+                f'name:"{member["Name"]}" id:"{member["EndpointID"][:12]}"'
+                for member in members.values()
             )
             reason = f"network {name} has active endpoints ({', '.join(listed)})"
         raise ApiError(403, f"error while removing network: {reason}")
     if network["Scope"] == "swarm":
         await request.ask(RemoveNetwork(id), Removed)
     elif request.daemon.networks.pop(id, None) is not None:
-        request.daemon.report_network("destroy", views.summary_of(network), request.wall)
+        request.daemon.emit_network_event("destroy", views.summarize_network(network), request.wall)
 
 
-async def _remove(request: ApiRequest) -> Response:
-    await _delete(request, await views.find_network(request, request.ref))
+async def _remove_network(request: ApiRequest) -> Response:
+    await _delete_network(request, await views.find_network(request, request.ref))
     return Response(status_code=204)
 
 
-def _instant(text: str) -> Instant:
+def _parse_filter_timestamp(text: str) -> Instant:
     try:
         return parse_timestamp(text, time.time_ns())
     except BadValue as error:
         raise ApiError(500, str(error)) from None
 
 
-async def _prune(request: ApiRequest) -> Json:
+async def _prune_networks(request: ApiRequest) -> Json:
     filters, deleted = request.filters(_PRUNE_FILTERS), []
-    for network in select(await views.visible_networks(request), filters, _PRUNE_FILTERS):
+    for network in apply_filters(
+        await views.list_visible_networks(request), filters, _PRUNE_FILTERS
+    ):
         if not (network["Ingress"] or network["ConfigOnly"]):
-            with suppress(ApiError, Refusal):  # it is in use
-                await _delete(request, dict(network))
+            with suppress(ApiError, Refusal):  # Skip networks that are predefined or in use.
+                await _delete_network(request, dict(network))
                 deleted.append(network["Name"])
     return {"NetworksDeleted": deleted or None}
 
 
-async def _connect(request: ApiRequest) -> None:
+async def _connect_container(request: ApiRequest) -> None:
     body = request.body("request.NetworkConnect")
     container = find_container(request, body["Container"])
     network = await views.find_network(request, request.ref, to_attach=True)
-    if network["Name"] in views.endpoints_of(request, container):
+    if network["Name"] in views.get_endpoints(request, container):
         endpoint = f"endpoint with name {container.state.config.name}"
         raise ApiError(403, f"{endpoint} already exists in network {network['Name']}")
     check_attachable(network)
     views.connect(request, container, network, body["EndpointConfig"])
     if container.state.running:
-        request.daemon.connect(container, views.summary_of(network), request.wall)
+        request.daemon.connect(container, views.summarize_network(network), request.wall)
 
 
 def check_attachable(network: Json) -> None:
-    """Refuse a network that only tasks may use."""
+    """Raise `ApiError` if the network is swarm-scoped and not manually attachable."""
     if network["Scope"] == "swarm" and not network["Attachable"]:
         name = network["Name"]
         reason = f"rpc error: code = PermissionDenied desc = network {name} not manually attachable"
         raise ApiError(500, f"Could not attach to network {name}: {reason}")
 
 
-async def _disconnect(request: ApiRequest) -> None:
+async def _disconnect_container(request: ApiRequest) -> None:
     container = find_container(request, request.body("request.NetworkConnect")["Container"])
     name = (await views.find_network(request, request.ref))["Name"]
-    if name not in views.endpoints_of(request, container):
+    if name not in views.get_endpoints(request, container):
         raise ApiError(500, f"container {container.state.id} is not connected to network {name}")
     if container.endpoints.pop(name, None) is None:
-        raise not_simulated("disconnecting a task from a network of its service")
+        raise build_not_simulated_error("disconnecting a task from a network of its service")
     left = [network for network in container.connected if network.name == name]
     request.daemon.disconnect(container, left, request.wall)
 
 
 ROUTES: Routes = {
-    "GET /networks": _list,
-    "GET /networks/": _list,
-    "POST /networks/create": _create,
-    "POST /networks/prune": _prune,
-    "GET /networks/{ref:path}": _inspect,
-    "POST /networks/{ref}/connect": _connect,
-    "POST /networks/{ref}/disconnect": _disconnect,
-    "DELETE /networks/{ref:path}": _remove,
+    "GET /networks": _list_networks,
+    "GET /networks/": _list_networks,
+    "POST /networks/create": _create_network,
+    "POST /networks/prune": _prune_networks,
+    "GET /networks/{ref:path}": _inspect_network,
+    "POST /networks/{ref}/connect": _connect_container,
+    "POST /networks/{ref}/disconnect": _disconnect_container,
+    "DELETE /networks/{ref:path}": _remove_network,
 }

@@ -1,12 +1,12 @@
-"""`/nodes`."""
+"""Serve the Engine API's `/nodes` endpoints: list, inspect, update and remove."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.docker.api.object_json import Json, node_json
-from simswarm.docker.api.service_specs import enum_field
-from simswarm.docker.client.filters import NODES, select
+from simswarm.docker.api.object_json import Json, node_to_json
+from simswarm.docker.api.service_specs import read_enum_field
+from simswarm.docker.client.filters import NODES, apply_filters
 from simswarm.serve.request import SwarmRequest, SwarmRoutes, resolve
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.objects import Node
@@ -23,57 +23,63 @@ from simswarm.swarm.wire.control import (
 
 
 async def find_node(request: SwarmRequest, ref: str) -> tuple[Node, Sequence[ManagerStatus]]:
-    """Look a node up; return it with the status of managers."""
-    found = await request.ask(ListNodes(ids=(ref,)), NodeList)
-    if not found.nodes:
-        found = await request.ask(ListNodes(), NodeList)
-    return resolve("node", ref, found.nodes), found.managers
+    """Look up a node by id, name or id prefix; return it along with the managers' statuses."""
+    response = await request.ask(ListNodes(ids=(ref,)), NodeList)
+    if not response.nodes:
+        response = await request.ask(ListNodes(), NodeList)
+    return resolve("node", ref, response.nodes), response.managers
 
 
-def availability_of(body: Json) -> Availability:
-    """Read the field `Availability`."""
-    return enum_field(
+def parse_availability(body: Json) -> Availability:
+    """Parse the `Availability` field of a request body; the default is active."""
+    return read_enum_field(
         body, "Availability", Availability.ACTIVE, 'invalid Availability: "{}"', any_case=True
     )
 
 
-def _json(request: SwarmRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
+def _build_node_json(request: SwarmRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
     manager = next((status for status in managers if status.node_id == node.id), None)
-    shown = node_json(node, manager, request.shown)
+    data = node_to_json(node, manager, request.to_client_time)
     if node.status.address:
-        shown["Status"]["Addr"] = request.address(node.status.address)
+        data["Status"]["Addr"] = request.address(node.status.address)
     if manager is not None:
-        shown["ManagerStatus"]["Addr"] = request.manager_address(manager.address)
-    return shown
+        data["ManagerStatus"]["Addr"] = request.manager_address(manager.address)
+    return data
 
 
-async def _list(request: SwarmRequest) -> object:
+async def _list_nodes(request: SwarmRequest) -> object:
     filters = request.filters(NODES)
-    found = await request.ask(ListNodes(), NodeList)
-    return select([_json(request, node, found.managers) for node in found.nodes], filters, NODES)
+    response = await request.ask(ListNodes(), NodeList)
+    return apply_filters(
+        [_build_node_json(request, node, response.managers) for node in response.nodes],
+        filters,
+        NODES,
+    )
 
 
-async def _inspect(request: SwarmRequest) -> Json:
-    return _json(request, *await find_node(request, request.ref))
+async def _inspect_node(request: SwarmRequest) -> Json:
+    return _build_node_json(request, *await find_node(request, request.ref))
 
 
-async def _update(request: SwarmRequest) -> None:
-    body, version = request.body("swarm.NodeSpec"), request.object_version("node")
+async def _update_node(request: SwarmRequest) -> None:
+    body, version = request.body("swarm.NodeSpec"), request.parse_object_version("node")
     request.require_manager()
-    role = enum_field(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
-    spec = NodeSpec(body["Name"], labels(body["Labels"]), role, availability=availability_of(body))
+    role = read_enum_field(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
+    spec = NodeSpec(
+        body["Name"], labels(body["Labels"]), role, availability=parse_availability(body)
+    )
     node, _ = await find_node(request, request.ref)
     await request.ask(UpdateNode(node.id, version, spec), NodeResult)
 
 
-async def _remove(request: SwarmRequest) -> None:
+async def _remove_node(request: SwarmRequest) -> None:
     node, _ = await find_node(request, request.ref)
-    await request.ask(RemoveNode(node.id, request.flag("force")), Removed)
+    await request.ask(RemoveNode(node.id, request.parse_bool("force")), Removed)
 
 
 ROUTES: SwarmRoutes = {
-    "GET /nodes": _list,
-    "GET /nodes/{ref}": _inspect,
-    "POST /nodes/{ref}/update": _update,
-    "DELETE /nodes/{ref}": _remove,
+    "GET /nodes": _list_nodes,
+    "GET /nodes/{ref}": _inspect_node,
+    "POST /nodes/{ref}/update": _update_node,
+    "DELETE /nodes/{ref}": _remove_node,
 }

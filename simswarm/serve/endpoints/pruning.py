@@ -1,4 +1,4 @@
-"""Read the filters that the lists and prunes of images, containers and volumes share.
+"""Parse the filters shared by the list and prune endpoints of images, containers and volumes.
 
 Source: moby api/types/filters, daemon/prune.go.
 """
@@ -15,35 +15,39 @@ from simswarm.serve.request import ApiRequest
 from simswarm.swarm.base.time import Instant
 
 
-def values_of(filters: Filters, key: str) -> list[str]:
-    """List the values of one filter."""
-    return [value for given, value in filters if given == key]
+def get_filter_values(filters: Filters, key: str) -> list[str]:
+    """Return all values of the filter named `key`."""
+    return [value for name, value in filters if name == key]
 
 
-def switch_of(filters: Filters, key: str) -> bool | None:
-    """Read a filter that is true or false; None if it isn't given."""
-    values = values_of(filters, key)
-    is_on, is_off = (not set(values).isdisjoint(words) for words in (("1", "true"), ("0", "false")))
+def parse_bool_filter(filters: Filters, key: str) -> bool | None:
+    """Return the value of a boolean filter, or None if the filter is absent."""
+    values = get_filter_values(filters, key)
+    is_on = "1" in values or "true" in values
+    is_off = "0" in values or "false" in values
     if values and is_on == is_off:
         raise ApiError(400, f"invalid filter '{key}=[{' '.join(values)}]'")
     return is_on if values else None
 
 
-def until_of(request: ApiRequest, filters: Filters) -> Instant | None:
-    """Read the filter `until`, a time or an age, as a time that clients are shown."""
-    values = values_of(filters, "until")
+def parse_until_filter(request: ApiRequest, filters: Filters) -> Instant | None:
+    """Parse the `until` filter (a time or an age) as a client timestamp, or return None."""
+    values = get_filter_values(filters, "until")
     if len(values) > 1:
         raise ApiError(400, "more than one until filter specified")
     try:
-        return parse_timestamp(values[0], request.shown(request.wall)) if values else None
+        return parse_timestamp(values[0], request.to_client_time(request.wall)) if values else None
     except BadValue as error:
         raise ApiError(400, str(error)) from None
 
 
 def has_labels(labels: Mapping[str, str], filters: Filters) -> bool:
-    """True if the labels match all filters `label`, and not all filters `label!`."""
+    """Return True if an object's labels pass the `label` and `label!` filters.
+
+    The labels must match every `label` filter, and must not match all of the `label!` filters.
+    """
     wanted, unwanted = (
-        [has_label(labels, value) for value in values_of(filters, key)]
+        [has_label(labels, value) for value in get_filter_values(filters, key)]
         for key in ("label", "label!")
     )
     return all(wanted) and not (unwanted and all(unwanted))

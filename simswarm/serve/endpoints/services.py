@@ -1,6 +1,6 @@
-"""`/services` and `/tasks`, without their logs.
+"""Serve the Engine API's `/services` and `/tasks` endpoints, except logs.
 
-Source: moby daemon/cluster/services.go and tasks.go, as recorded.
+Source: moby daemon/cluster/services.go and tasks.go, and recorded responses.
 """
 
 from __future__ import annotations
@@ -11,18 +11,22 @@ from contextlib import suppress
 from starlette.responses import Response
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.errors import ApiError, api_error
+from simswarm.docker.api.errors import ApiError, to_api_error
 from simswarm.docker.api.object_json import Json, omit_empty
-from simswarm.docker.api.service_json import port_json, service_json, task_json
-from simswarm.docker.api.service_specs import as_accepted, service_spec, with_defaults
-from simswarm.docker.client.filters import SERVICES, TASKS, Test, select
+from simswarm.docker.api.service_json import port_to_json, service_to_json, task_to_json
+from simswarm.docker.api.service_specs import (
+    convert_service_spec,
+    drop_unsupported_fields,
+    with_defaults,
+)
+from simswarm.docker.client.filters import SERVICES, TASKS, FilterPredicate, apply_filters
 from simswarm.docker.client.pinning import NOT_PINNED
-from simswarm.docker.errors import Refusal, rpc_error
+from simswarm.docker.errors import Refusal, format_rpc_error
 from simswarm.serve.endpoints.network_views import (
     PREDEFINED,
-    attached_network_json,
+    attached_network_to_json,
+    get_local_networks,
     host_ports,
-    local_networks,
 )
 from simswarm.serve.endpoints.nodes import find_node
 from simswarm.serve.request import (
@@ -34,113 +38,118 @@ from simswarm.serve.request import (
 )
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import is_dirty
-from simswarm.swarm.model.image_names import is_image_name, tagged
+from simswarm.swarm.model.image_names import is_image_name, normalize_image_reference
 from simswarm.swarm.model.objects import STATE_NAMES, Service, Task, TaskState
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.swarm.wire import control
 
-_RUNTIME: Mapping[str, Test] = {"runtime": lambda item, value: value == "container"}
+_RUNTIME: Mapping[str, FilterPredicate] = {"runtime": lambda item, value: value == "container"}
 _SERVICE_FILTERS = {**SERVICES, **_RUNTIME}
 _TASK_FILTERS = {key: TASKS[key] for key in ("id", "name", "label", "desired-state")} | {**_RUNTIME}
-_LOCAL_NETWORK = (
+_LOCAL_NETWORK_MESSAGE = (
     "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
     "such as those created with the overlay driver."
 )
 
 
 async def find_service(request: SwarmRequest, ref: str) -> Service:
-    """Look a service up by id, name or prefix."""
-    found = await request.ask(control.ListServices((ref,), (), (ref,)), control.ServiceList)
-    return resolve("service", ref, found.services)
+    """Look up a service by id, name or id prefix."""
+    response = await request.ask(control.ListServices((ref,), (), (ref,)), control.ServiceList)
+    return resolve("service", ref, response.services)
 
 
 async def find_task(request: SwarmRequest) -> Task:
-    """Look up the task that the path names."""
-    found = await request.ask(control.ListTasks(), control.TaskList)
-    return resolve("task", request.ref, found.tasks)
+    """Look up the task whose id, name or id prefix is in the request path."""
+    response = await request.ask(control.ListTasks(), control.TaskList)
+    return resolve("task", request.ref, response.tasks)
 
 
-def _json(request: SwarmRequest, service: Service, tasks: Sequence[Task] | None = None) -> Json:
-    shown = service_json(service, tasks=tasks) | request.metadata(service)
+def _build_service_json(
+    request: SwarmRequest, service: Service, tasks: Sequence[Task] | None = None
+) -> Json:
+    data = service_to_json(service, tasks=tasks) | request.metadata(service)
     versions = {"Spec": service.spec_version, "PreviousSpec": service.previous_spec_version}
     for key, version in versions.items():
-        if key in shown:
-            shown[key] = request.state.specs.get((service.id, version), shown[key])
+        if key in data:
+            data[key] = request.state.specs.get((service.id, version), data[key])
     if (status := service.update_status) is not None:
         times = omit_empty(StartedAt=status.started_at, CompletedAt=status.completed_at)
-        shown["UpdateStatus"] |= {key: request.timestamp(at) for key, at in times.items()}
+        data["UpdateStatus"] |= {key: request.timestamp(at) for key, at in times.items()}
     if service.job is not None:
-        shown["JobStatus"]["LastExecution"] = request.timestamp(service.job.last_execution)
-    return shown
+        data["JobStatus"]["LastExecution"] = request.timestamp(service.job.last_execution)
+    return data
 
 
-async def _list(request: SwarmRequest) -> object:
+async def _list_services(request: SwarmRequest) -> object:
     filters = request.filters(_SERVICE_FILTERS, 400)
-    with_status = request.api.asked >= 41 and request.strict_flag("status")
+    with_status = request.api.requested >= 41 and request.parse_strict_bool("status")
     services = (await request.ask(control.ListServices(), control.ServiceList)).services
     tasks: dict[str, list[Task]] = {}
     if with_status:
         tasks = {service.id: [] for service in services}
         for task in (await request.ask(control.ListTasks(), control.TaskList)).tasks:
             tasks.setdefault(task.service_id, []).append(task)
-    shown = [_json(request, service, tasks.get(service.id)) for service in services]
-    return select(shown, filters, _SERVICE_FILTERS)
+    data = [_build_service_json(request, service, tasks.get(service.id)) for service in services]
+    return apply_filters(data, filters, _SERVICE_FILTERS)
 
 
-async def _inspect(request: SwarmRequest) -> Json:
-    inserts_defaults = request.strict_flag("insertDefaults")
-    shown = _json(request, await find_service(request, request.ref))
+async def _inspect_service(request: SwarmRequest) -> Json:
+    inserts_defaults = request.parse_strict_bool("insertDefaults")
+    data = _build_service_json(request, await find_service(request, request.ref))
     if inserts_defaults:
-        shown["Spec"] = with_defaults(shown["Spec"])
-    return shown
+        data["Spec"] = with_defaults(data["Spec"])
+    return data
 
 
-async def _network_id(request: SwarmRequest, ref: str) -> str:
-    known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
+async def _resolve_network_id(request: SwarmRequest, ref: str) -> str:
+    all_networks = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
     try:
-        return resolve("network", ref, known).id
+        return resolve("network", ref, all_networks).id
     except ApiError as error:
         if error.status != 404:
             raise
         missing = error.message
     if ref in PREDEFINED:
         raise ApiError(404, f"could not find the corresponding predefined swarm network: {missing}")
-    for network in local_networks(request) if isinstance(request, ApiRequest) else ():
+    for network in get_local_networks(request) if isinstance(request, ApiRequest) else ():
         if network["Name"] == ref or network["Id"].startswith(ref):
-            raise ApiError(403, _LOCAL_NETWORK.format(network["Name"]))
+            raise ApiError(403, _LOCAL_NETWORK_MESSAGE.format(network["Name"]))
     raise ApiError(500, missing)
 
 
-async def _prepare(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
-    """Resolve a spec's networks and, for old clients, its image. Return it with warnings."""
+async def _prepare_service_spec(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
+    """Convert a request body to a service spec; return the spec and any warnings.
+
+    Network names are resolved to ids. Before API 1.30, the image is also pinned to a digest.
+    """
     request.require_manager()
-    body |= as_accepted(body, request.api)
+    body |= drop_unsupported_fields(body, request.api)
     task, warnings = body["TaskTemplate"], []
     for reference in task.get("Networks", body.get("Networks", ())):
-        reference["Target"] = await _network_id(request, reference["Target"])
+        reference["Target"] = await _resolve_network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
-    if request.api.asked < 30 and is_image_name(image) and "@" not in image:
+    if request.api.requested < 30 and is_image_name(image) and "@" not in image:
         registry = request.session.world.registry if isinstance(request, ApiRequest) else None
-        if registry is not None and (digest := registry.digest_of(image)):
-            task["ContainerSpec"]["Image"] = f"{tagged(image)}@{digest}"
+        if registry is not None and (digest := registry.resolve_digest(image)):
+            task["ContainerSpec"]["Image"] = f"{normalize_image_reference(image)}@{digest}"
         else:
             warnings.append(NOT_PINNED.format(image))
-    return service_spec(body), warnings
+    return convert_service_spec(body), warnings
 
 
-async def _remember(request: SwarmRequest, service: Service, body: Json) -> None:
-    """Keep a spec as it was sent, and now and then drop those that nothing refers to."""
+async def _store_submitted_spec(request: SwarmRequest, service: Service, body: Json) -> None:
+    """Store a spec exactly as the client sent it, and periodically prune unreferenced specs."""
     state = request.state
     if len(state.specs) >= state.prune_specs_at:
-        with suppress(Refusal, ApiError):  # The write has succeeded; the next one tries again.
-            used = await _used_spec_versions(request)
+        with suppress(Refusal, ApiError):  # The write succeeded; the next write retries pruning.
+            used = await _find_used_spec_versions(request)
             state.specs = {key: spec for key, spec in state.specs.items() if key in used}
             state.prune_specs_at = 2 * len(state.specs) + 100
     named = body | {"Name": service.spec.name}
     state.specs[service.id, service.spec_version] = decode(named, "swarm.ServiceSpec")
 
 
-async def _used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | None]]:
+async def _find_used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | None]]:
     tasks = (await request.ask(control.ListTasks(), control.TaskList)).tasks
     used = {(task.service_id, task.spec_version) for task in tasks}
     for service in (await request.ask(control.ListServices(), control.ServiceList)).services:
@@ -148,18 +157,20 @@ async def _used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | Non
     return used
 
 
-async def _create(request: SwarmRequest) -> Response:
+async def _create_service(request: SwarmRequest) -> Response:
     body = request.body("swarm.ServiceSpec")
-    spec, warnings = await _prepare(request, body)
-    created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
-    await _remember(request, created.service, body)
-    told = {"Warnings": warnings or None} if warnings or request.api.newest >= 44 else {}
-    return json_response({"ID": created.service.id, **told}, 201)
+    spec, warnings = await _prepare_service_spec(request, body)
+    created = await request.ask(
+        control.CreateService(spec, generate_name=True), control.ServiceResult
+    )
+    await _store_submitted_spec(request, created.service, body)
+    warning_fields = {"Warnings": warnings or None} if warnings or request.api.newest >= 44 else {}
+    return json_response({"ID": created.service.id, **warning_fields}, 201)
 
 
-async def _update(request: SwarmRequest) -> Json:
-    body, version = request.body("swarm.ServiceSpec"), request.object_version("service")
-    spec, warnings = await _prepare(request, body)
+async def _update_service(request: SwarmRequest) -> Json:
+    body, version = request.body("swarm.ServiceSpec"), request.parse_object_version("service")
+    spec, warnings = await _prepare_service_spec(request, body)
     service = await find_service(request, request.ref)
     if request.query("registryAuthFrom") not in ("", "spec", "previous-spec"):
         raise ApiError(500, "unsupported registryAuthFrom value")
@@ -167,28 +178,29 @@ async def _update(request: SwarmRequest) -> Json:
         raise ApiError(500, "service does not have a previous spec")
     if (rollback := request.query("rollback")) not in ("", "none", "previous"):
         raise ApiError(500, f"unrecognized rollback option {rollback}")
-    spec = replace(spec, name=spec.name or service.id)  # dockerd makes one up, which is a new one
+    # If the name is missing, dockerd generates a name, which differs from the current name.
+    spec = replace(spec, name=spec.name or service.id)
     update = control.UpdateService(service.id, version, spec, rollback == "previous")
-    shown = decode(_json(request, service)["Spec"], "swarm.ServiceSpec")
-    if body.get("Networks") != shown.get("Networks") and (
-        body["TaskTemplate"].get("Networks") == shown["TaskTemplate"].get("Networks")
+    current = decode(_build_service_json(request, service)["Spec"], "swarm.ServiceSpec")
+    if body.get("Networks") != current.get("Networks") and (
+        body["TaskTemplate"].get("Networks") == current["TaskTemplate"].get("Networks")
     ):
         text = "networks must be migrated to TaskSpec before being changed"
-        raise api_error(rpc_error("unimplemented", text))
-    if spec.task == service_spec(shown).task:
+        raise to_api_error(format_rpc_error("unimplemented", text))
+    if spec.task == convert_service_spec(current).task:
         # A scenario's service may have details that JSON can't express. Keep its tasks running.
         update = replace(update, spec=replace(spec, task=service.spec.task))
     updated = await request.ask(update, control.ServiceResult)
     if not update.rollback:
-        await _remember(request, updated.service, body)
+        await _store_submitted_spec(request, updated.service, body)
     if isinstance(request, ApiRequest):
-        unseen = request.session.runner.simulation.copy.warnings
-        warnings += [f"simswarm: {text}" for text in unseen]
-        unseen.clear()
+        pending_warnings = request.session.runner.simulation.copy.warnings
+        warnings += [f"simswarm: {text}" for text in pending_warnings]
+        pending_warnings.clear()
     return {"Warnings": warnings or None}
 
 
-async def _remove(request: SwarmRequest) -> None:
+async def _remove_service(request: SwarmRequest) -> None:
     service = await find_service(request, request.ref)
     await request.ask(control.RemoveService(service.id), control.Removed)
 
@@ -196,35 +208,42 @@ async def _remove(request: SwarmRequest) -> None:
 # ── tasks ────────────────────────────────────────────────────────────────────────────────────
 
 
-async def _tasks_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[Json]:
+async def _tasks_to_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[Json]:
     used = {attachment.network_id for task in tasks for attachment in task.networks}
-    known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
-    networks = {one.id: attached_network_json(request, one) for one in known if one.id in used}
+    all_networks = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
+    networks = {
+        network.id: attached_network_to_json(request, network)
+        for network in all_networks
+        if network.id in used
+    }
     versions = {(task.service_id, task.spec_version): task for task in tasks}
-    specs = {version: _sent_spec(request, task) for version, task in versions.items()}
+    specs = {version: _get_submitted_spec(request, task) for version, task in versions.items()}
     return [
-        _task_json(request, task, specs[task.service_id, task.spec_version], networks)
+        _build_task_json(request, task, specs[task.service_id, task.spec_version], networks)
         for task in tasks
     ]
 
 
-def _sent_spec(request: SwarmRequest, task: Task) -> Json | None:
-    """Return a task's spec as a client has sent it; None if it comes from the scenario."""
+def _get_submitted_spec(request: SwarmRequest, task: Task) -> Json | None:
+    """Return a task's spec as the client sent it, or None if the spec came from the scenario."""
     sent = request.state.specs.get((task.service_id, task.spec_version))
     return sent and {key: item for key, item in sent["TaskTemplate"].items() if key != "Runtime"}
 
 
-def _task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: Json) -> Json:
-    shown = task_json(task, spec, request.shown)
+def _build_task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: Json) -> Json:
+    data = task_to_json(task, spec, request.to_client_time)
     if task.status.state < TaskState.STARTING:
-        shown["Status"].pop("ContainerStatus", None)
-    for attachment in shown.get("NetworksAttachments", ()):
+        data["Status"].pop("ContainerStatus", None)
+    for attachment in data.get("NetworksAttachments", ()):
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
-    if ports := [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
-        shown["Status"]["PortStatus"] = {"Ports": ports}
-    volumes = [omit_empty(ID=one.id, Source=one.source, Target=one.target) for one in task.volumes]
-    shown["Volumes"] = volumes or None
-    return shown
+    if ports := [port_to_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
+        data["Status"]["PortStatus"] = {"Ports": ports}
+    volumes = [
+        omit_empty(ID=volume.id, Source=volume.source, Target=volume.target)
+        for volume in task.volumes
+    ]
+    data["Volumes"] = volumes or None
+    return data
 
 
 async def _list_tasks(request: SwarmRequest) -> object:
@@ -234,34 +253,35 @@ async def _list_tasks(request: SwarmRequest) -> object:
     for key, value in filters:
         if key == "desired-state" and value.lower() not in STATE_NAMES.values():
             raise ApiError(500, f"Invalid desired-state filter: '{value}'")
-    wanted = control.ListTasks(
-        tuple(item.id for item in services), tuple(item.id for item in nodes)
-    )
-    # Tasks that only wait for the reaper are left out. If `docker stack rm --detach=false` sees
-    # them in fewer polls than there are tasks, it never ends.
+    query = control.ListTasks(tuple(item.id for item in services), tuple(item.id for item in nodes))
+    # Omit tasks that are only waiting for the task reaper. `docker stack rm --detach=false` hangs
+    # if it sees them in fewer polls than there are tasks.
     tasks = [
         task
-        for task in (await request.ask(wanted, control.TaskList)).tasks
+        for task in (await request.ask(query, control.TaskList)).tasks
         if task.desired_state is not TaskState.REMOVE or task.status.state <= TaskState.RUNNING
     ]
     if "_up-to-date" in dict(filters):
-        tasks = await _up_to_date(request, tasks)
-    rest = tuple(pair for pair in filters if pair[0] in _TASK_FILTERS)
-    if not rest:
-        return await _tasks_json(request, tasks)
+        tasks = await _select_up_to_date_tasks(request, tasks)
+    other_filters = tuple(pair for pair in filters if pair[0] in _TASK_FILTERS)
+    if not other_filters:
+        return await _tasks_to_json(request, tasks)
     rows = [
         {"ID": task.id, "Name": task.name, "ServiceLabels": dict(task.service_labels)}
         | {"DesiredState": STATE_NAMES[task.desired_state], "Task": task}
         for task in tasks
     ]
-    return await _tasks_json(request, [row["Task"] for row in select(rows, rest, _TASK_FILTERS)])
+    return await _tasks_to_json(
+        request, [row["Task"] for row in apply_filters(rows, other_filters, _TASK_FILTERS)]
+    )
 
 
-async def _up_to_date(request: SwarmRequest, tasks: Sequence[Task]) -> list[Task]:
-    """Return the tasks that have their service's present spec."""
+async def _select_up_to_date_tasks(request: SwarmRequest, tasks: Sequence[Task]) -> list[Task]:
+    """Return the tasks that match their service's current spec."""
     services = (await request.ask(control.ListServices(), control.ServiceList)).services
     nodes = (await request.ask(control.ListNodes(), control.NodeList)).nodes
-    service_by_id, node_by_id = {one.id: one for one in services}, {one.id: one for one in nodes}
+    service_by_id = {service.id: service for service in services}
+    node_by_id = {node.id: node for node in nodes}
     return [
         task
         for task in tasks
@@ -271,15 +291,15 @@ async def _up_to_date(request: SwarmRequest, tasks: Sequence[Task]) -> list[Task
 
 
 async def _inspect_task(request: SwarmRequest) -> Json:
-    return (await _tasks_json(request, [await find_task(request)]))[0]
+    return (await _tasks_to_json(request, [await find_task(request)]))[0]
 
 
 ROUTES: SwarmRoutes = {
-    "GET /services": _list,
-    "POST /services/create": _create,
-    "GET /services/{ref}": _inspect,
-    "POST /services/{ref}/update": _update,
-    "DELETE /services/{ref}": _remove,
+    "GET /services": _list_services,
+    "POST /services/create": _create_service,
+    "GET /services/{ref}": _inspect_service,
+    "POST /services/{ref}/update": _update_service,
+    "DELETE /services/{ref}": _remove_service,
     "GET /tasks": _list_tasks,
     "GET /tasks/{ref}": _inspect_task,
 }

@@ -1,6 +1,6 @@
-"""`/swarm`, and the swarm's part of `/info`.
+"""Serve the `/swarm` endpoints and the `Swarm` section of `/info`.
 
-Source: moby daemon/cluster/swarm.go and listen_addr.go, as recorded.
+Source: moby daemon/cluster/swarm.go and listen_addr.go, and recorded responses.
 """
 
 from __future__ import annotations
@@ -9,17 +9,17 @@ import re
 from ipaddress import IPv4Network, ip_address
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.errors import ApiError, api_error
+from simswarm.docker.api.errors import ApiError, to_api_error
 from simswarm.docker.api.object_json import (
     SWARM_PORT,
     Json,
-    cluster_spec_json,
+    cluster_spec_to_json,
     omit_empty,
-    trust_json,
+    tls_info_to_json,
 )
 from simswarm.docker.client import Conversation, Done, NodeChange, operations
-from simswarm.docker.errors import Refusal, rpc_error
-from simswarm.serve.endpoints.nodes import availability_of
+from simswarm.docker.errors import Refusal, format_rpc_error
+from simswarm.serve.endpoints.nodes import parse_availability
 from simswarm.serve.request import NEVER, ApiRequest, Routes
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.cluster import validate_cluster
@@ -29,9 +29,9 @@ from simswarm.swarm.model.objects import Cluster, TLSInfo
 from simswarm.swarm.model.specs import Availability, ClusterSpec, ExternalCA
 from simswarm.swarm.node import refusals
 from simswarm.swarm.node.events import WATCH_DELAY
-from simswarm.swarm.node.refusals import Idle
+from simswarm.swarm.node.refusals import InactiveReason
 from simswarm.swarm.node.swarm_lifecycle import JOIN_TIMEOUT
-from simswarm.swarm.pki.certificates import key_id_of
+from simswarm.swarm.pki.certificates import get_subject_key_id
 from simswarm.swarm.wire import control
 
 DATA_PATH_PORT = 4789
@@ -40,7 +40,7 @@ _ROTATIONS = {
     "rotateManagerToken": control.Rotate.MANAGER_TOKEN,
     "rotateManagerUnlockKey": control.Rotate.UNLOCK_KEY,
 }
-_TWO_MANAGERS = (
+_TWO_MANAGERS_WARNING = (
     "WARNING: Running Swarm in a two-manager configuration. This configuration provides\n"
     "         no fault tolerance, and poses a high risk to lose control over the cluster.\n"
     "         Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the\n"
@@ -62,47 +62,47 @@ _UNKNOWN_CLUSTER = {
 
 
 async def swarm_info(request: ApiRequest) -> Json:
-    """Return the field `Swarm` of `/info`."""
-    end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it answers
+    """Return the `Swarm` section of the `/info` response."""
+    end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it responds
     end = end if request.may_take_time else 0
     while (agent := request.node.agent) and not agent.was_registered and request.session.now < end:
-        await request.session.spend(WATCH_DELAY)
+        await request.session.simulate_latency(WATCH_DELAY)
     node, engines = request.node, request.engines
-    own = node.lifecycle.info
+    local_info = node.lifecycle.info
     managers = [
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
     info: Json = {
-        "NodeID": own.node_id,
-        "NodeAddr": request.daemon.address if own.bound else "",
-        "LocalNodeState": own.state,
+        "NodeID": local_info.node_id,
+        "NodeAddr": request.daemon.address if local_info.bound else "",
+        "LocalNodeState": local_info.state,
         "ControlAvailable": node.manager is not None,
-        "Error": own.error,
-        "RemoteManagers": managers if own.node_id else None,
+        "Error": local_info.error,
+        "RemoteManagers": managers if local_info.node_id else None,
     }
     if node.manager is None:
         return info
     try:
-        cluster = await _cluster(request)
-        found = await request.ask(control.ListNodes(), control.NodeList)
+        cluster = await _fetch_cluster(request)
+        node_list = await request.ask(control.ListNodes(), control.NodeList)
     except Refusal as refusal:
-        return info | {"Error": api_error(refusal.error).message, "Cluster": _UNKNOWN_CLUSTER}
+        return info | {"Error": to_api_error(refusal.error).message, "Cluster": _UNKNOWN_CLUSTER}
     return info | omit_empty(
-        Nodes=len(found.nodes),
-        Managers=len(found.managers),
-        Cluster=_json(request, cluster),
-        Warnings=[_TWO_MANAGERS] if len(found.managers) == 2 else None,
+        Nodes=len(node_list.nodes),
+        Managers=len(node_list.managers),
+        Cluster=_build_cluster_json(request, cluster),
+        Warnings=[_TWO_MANAGERS_WARNING] if len(node_list.managers) == 2 else None,
     )
 
 
-async def _cluster(request: ApiRequest) -> Cluster:
+async def _fetch_cluster(request: ApiRequest) -> Cluster:
     return (await request.ask(control.GetCluster(), control.ClusterResult)).cluster
 
 
-def _json(request: ApiRequest, cluster: Cluster) -> Json:
-    root, spec = cluster.root_ca, cluster_spec_json(cluster.spec)
-    assert root is not None, "a swarm is created with its root"
+def _build_cluster_json(request: ApiRequest, cluster: Cluster) -> Json:
+    root, spec = cluster.root_ca, cluster_spec_to_json(cluster.spec)
+    assert root is not None, "expected the swarm to have a root CA"
     extras = request.engines.state.extras.get(cluster.id, {})
     raft = request.host.config.raft
     spec["Labels"] = extras.get("Labels", {})
@@ -112,7 +112,9 @@ def _json(request: ApiRequest, cluster: Cluster) -> Json:
     pool = cluster.spec.address_pool
     return request.metadata(cluster) | {
         "Spec": decode(spec, "swarm.Spec"),
-        "TLSInfo": trust_json(TLSInfo(root.certificate, key_id_of(root.certificate))),
+        "TLSInfo": tls_info_to_json(
+            TLSInfo(root.certificate, get_subject_key_id(root.certificate))
+        ),
         "RootRotationInProgress": root.rotation is not None,
         "DefaultAddrPool": extras.get(
             "DefaultAddrPool", None if pool == ADDRESS_POOL else pool.split(",")
@@ -122,15 +124,15 @@ def _json(request: ApiRequest, cluster: Cluster) -> Json:
     }
 
 
-async def _inspect(request: ApiRequest) -> Json:
-    cluster = await _cluster(request)
+async def _inspect_swarm(request: ApiRequest) -> Json:
+    cluster = await _fetch_cluster(request)
     assert cluster.root_ca is not None
     tokens = {"Worker": cluster.root_ca.worker_token, "Manager": cluster.root_ca.manager_token}
-    return _json(request, cluster) | {"JoinTokens": tokens}
+    return _build_cluster_json(request, cluster) | {"JoinTokens": tokens}
 
 
-def _merged(base: ClusterSpec, body: Json) -> ClusterSpec:
-    """Return a spec with the settings that a body gives."""
+def _merge_cluster_spec(base: ClusterSpec, body: Json) -> ClusterSpec:
+    """Return a copy of `base` that is updated with the settings in a request body."""
     if body.get("Name", base.name) != base.name:
         raise ApiError(400, f'swarm spec must be named "{base.name}"')
     raft, authority = body["Raft"], body["CAConfig"]
@@ -158,17 +160,20 @@ def _merged(base: ClusterSpec, body: Json) -> ClusterSpec:
     )
 
 
-def _extras(body: Json) -> Json:
+def _extract_unsimulated_settings(body: Json) -> Json:
+    """Extract the settings that are reported to clients but have no effect on the simulation."""
     ticks = {key: body["Raft"][key] for key in ("ElectionTick", "HeartbeatTick")}
     return {"Labels": body["Labels"], **ticks}
 
 
-async def _update(request: ApiRequest) -> None:
-    body, version = request.body("swarm.Spec"), request.object_version("swarm")
+async def _update_swarm(request: ApiRequest) -> None:
+    body, version = request.body("swarm.Spec"), request.parse_object_version("swarm")
     rotate = tuple(
-        secret for key, secret in _ROTATIONS.items() if request.strict_flag(key, with_reason=False)
+        secret
+        for key, secret in _ROTATIONS.items()
+        if request.parse_strict_bool(key, with_reason=False)
     )
-    cluster = await _cluster(request)
+    cluster = await _fetch_cluster(request)
     zeroed = replace(
         cluster.spec,
         task_history_limit=0,
@@ -176,35 +181,37 @@ async def _update(request: ApiRequest) -> None:
         snapshot_interval=0,
         snapshot_keep=0,
     )
-    update = control.UpdateCluster(cluster.id, version, _merged(zeroed, body), rotate)
+    update = control.UpdateCluster(cluster.id, version, _merge_cluster_spec(zeroed, body), rotate)
     await request.ask(update, control.ClusterResult)
-    request.engines.state.extras.setdefault(cluster.id, {}).update(_extras(body))
+    request.engines.state.extras.setdefault(cluster.id, {}).update(
+        _extract_unsimulated_settings(body)
+    )
 
 
 # ── creating, joining, leaving ───────────────────────────────────────────────────────────────
 
 
-def _split(address: str, default_port: int = SWARM_PORT) -> tuple[str, int]:
-    found = re.fullmatch(r"(?:tcp://)?(\[.*\]|[^:]*)(?::([0-9]{1,5}))?", address)
-    if found is None:
+def _split_host_port(address: str, default_port: int = SWARM_PORT) -> tuple[str, int]:
+    match = re.fullmatch(r"(?:tcp://)?(\[.*\]|[^:]*)(?::([0-9]{1,5}))?", address)
+    if match is None:
         return address, default_port
-    return found[1].strip("[]"), int(found[2] or default_port)
+    return match[1].strip("[]"), int(match[2] or default_port)
 
 
-def _own_address(request: ApiRequest, body: Json) -> tuple[str, int]:
-    """Return the address to advertise. A simulated machine has any address that it is given."""
+def _resolve_advertise_address(request: ApiRequest, body: Json) -> tuple[str, int]:
+    """Return the address and port to advertise. A simulated node accepts any IP address."""
     if not body["ListenAddr"]:
         raise ApiError(400, 'invalid ListenAddr "": invalid empty address')
     address, port = request.daemon.address, SWARM_PORT
     interfaces = ("", "eth0", "lo", request.name)
     if body["DataPathAddr"] not in interfaces and not _is_host_address(body["DataPathAddr"]):
-        wanted = "a non-zero IP address or network interface (without a port number)"
-        raise ApiError(400, f"data path address must be {wanted}")
+        expected = "a non-zero IP address or network interface (without a port number)"
+        raise ApiError(400, f"data path address must be {expected}")
     for key, error in (
         ("ListenAddr", "listen address must be an IP address"),
         ("AdvertiseAddr", "advertise address must be a non-zero IP address"),
     ):
-        host, port = _split(body[key], port)
+        host, port = _split_host_port(body[key], port)
         if _is_host_address(host):
             address = host
         elif host not in interfaces and not (key == "ListenAddr" and host in ("0.0.0.0", "::")):
@@ -219,20 +226,22 @@ def _is_host_address(text: str) -> bool:
         return False
 
 
-def _refuse_member(request: ApiRequest) -> None:
+def _check_not_in_swarm(request: ApiRequest) -> None:
+    """Raise `ApiError` if the node is already part of a swarm."""
     if request.node.agent is not None or request.node.lifecycle.info.bound:
         raise ApiError(503, refusals.IN_A_SWARM_TEXT)
 
 
-def _first_spec(request: ApiRequest, body: Json) -> ClusterSpec:
-    spec = _merged(request.host.config.cluster, body["Spec"])
+def _build_initial_spec(request: ApiRequest, body: Json) -> ClusterSpec:
+    """Build and validate the initial cluster spec from a `swarm init` request."""
+    spec = _merge_cluster_spec(request.host.config.cluster, body["Spec"])
     size = body.get("SubnetSize", spec.subnet_size)
     if size > 29:
         raise ApiError(500, f"subnet size is out of range: {size}")
     if not 1024 <= (port := body.get("DataPathPort", DATA_PATH_PORT)) <= 49151:
         raise ApiError(500, f"Datapath port number is not in valid range (1024-49151) : {port}")
     if not body.get("DefaultAddrPool"):
-        size = spec.subnet_size  # a size counts only with a pool
+        size = spec.subnet_size  # `SubnetSize` only applies together with `DefaultAddrPool`.
     pools = []
     for text in body.get("DefaultAddrPool") or [spec.address_pool]:
         pool = parse_subnet(text)
@@ -248,39 +257,45 @@ def _first_spec(request: ApiRequest, body: Json) -> ClusterSpec:
     return replace(spec, address_pool=",".join(pools), subnet_size=size, autolock=autolock)
 
 
-async def _init(request: ApiRequest) -> str:
+async def _init_swarm(request: ApiRequest) -> str:
     body = request.body("swarm.InitRequest")
     if "ForceNewCluster" in body and (request.node.agent or request.node.lifecycle.idle):
         return await _force_new_cluster(request, body)
-    _refuse_member(request)
-    address, availability = _own_address(request, body), availability_of(body)
-    spec = _first_spec(request, body)
+    _check_not_in_swarm(request)
+    address, availability = _resolve_advertise_address(request, body), parse_availability(body)
+    spec = _build_initial_spec(request, body)
     node_id = (await request.ask(control.InitSwarm(spec), control.Info)).node_id
     request.daemon.address, request.daemon.port = address
-    extras = omit_empty(**_extras(body["Spec"]), DataPathPort=body.get("DataPathPort"))
+    extras = omit_empty(
+        **_extract_unsimulated_settings(body["Spec"]), DataPathPort=body.get("DataPathPort")
+    )
     extras["DefaultAddrPool"] = body.get("DefaultAddrPool", [spec.address_pool]) or None
-    request.engines.state.extras[(await _cluster(request)).id] = extras
-    await request.session.spend(WATCH_DELAY)  # dockerd answers when it watches its manager
+    request.engines.state.extras[(await _fetch_cluster(request)).id] = extras
+    await request.session.simulate_latency(
+        WATCH_DELAY
+    )  # dockerd responds once it is watching its manager
     if availability is not Availability.ACTIVE:
-        await _run(
+        await _run_client_operation(
             request, operations.change_nodes([node_id], NodeChange(availability=availability))
         )
     return node_id
 
 
 async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
-    """Continue alone, with the given settings merged into the swarm's.
+    """Form a new single-manager cluster, and merge the request's settings into the swarm's spec.
 
-    As in Docker, the pools of addresses, the data path's port and the node's availability stay.
+    As in Docker, the address pools, the data path port and the node's availability are unchanged.
     """
-    address, given = _own_address(request, body), body["Spec"]
-    availability_of(body)
-    _first_spec(request, body)  # refuse invalid settings before the other managers are dropped
+    address, requested_spec = _resolve_advertise_address(request, body), body["Spec"]
+    parse_availability(body)
+    _build_initial_spec(
+        request, body
+    )  # refuse invalid settings before the other managers are dropped
     info = await request.ask(control.ForceNewCluster(), control.Info)
     request.daemon.address, request.daemon.port = address
     await _await_restart(request)
-    cluster = await _cluster(request)
-    old, new = cluster.spec, _merged(cluster.spec, given)
+    cluster = await _fetch_cluster(request)
+    old, new = cluster.spec, _merge_cluster_spec(cluster.spec, requested_spec)
     new = replace(
         new,
         old_snapshots=new.old_snapshots or old.old_snapshots,
@@ -289,17 +304,19 @@ async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
     if new != old:
         update = control.UpdateCluster(cluster.id, cluster.meta.version, new, ())
         await request.ask(update, control.ClusterResult)
-    request.engines.state.extras.setdefault(cluster.id, {}).update(omit_empty(**_extras(given)))
+    request.engines.state.extras.setdefault(cluster.id, {}).update(
+        omit_empty(**_extract_unsimulated_settings(requested_spec))
+    )
     return info.node_id
 
 
-async def _join(request: ApiRequest) -> None:
+async def _join_swarm(request: ApiRequest) -> None:
     body = request.body("swarm.JoinRequest")
-    _refuse_member(request)
-    address, availability = _own_address(request, body), availability_of(body)
+    _check_not_in_swarm(request)
+    address, availability = _resolve_advertise_address(request, body), parse_availability(body)
     if not body["RemoteAddrs"]:
         raise ApiError(400, "at least 1 RemoteAddr is required to join")
-    host, port = _split(body["RemoteAddrs"][0])
+    host, port = _split_host_port(body["RemoteAddrs"][0])
     managers = tuple(
         name
         for name, daemon in request.engines.state.daemons.items()
@@ -308,33 +325,36 @@ async def _join(request: ApiRequest) -> None:
     )
     if not managers:
         reason = f"Error while dialing dial tcp {host}:{port}: connect: connection refused"
-        raise api_error(rpc_error("unavailable", f'connection error: desc = "transport: {reason}"'))
+        raise to_api_error(
+            format_rpc_error("unavailable", f'connection error: desc = "transport: {reason}"')
+        )
     request.daemon.address, request.daemon.port = address
     await request.ask(
         control.JoinSwarm(managers[:1], body["JoinToken"], availability), control.Info
     )
 
 
-async def _leave(request: ApiRequest) -> None:
-    await _run(request, operations.leave(force=request.flag("force")))
+async def _leave_swarm(request: ApiRequest) -> None:
+    await _run_client_operation(request, operations.leave_swarm(force=request.parse_bool("force")))
 
 
-async def _run(request: ApiRequest, conversation: Conversation) -> None:
+async def _run_client_operation(request: ApiRequest, conversation: Conversation) -> None:
+    """Run a multi-request client operation to completion; raise `ApiError` if it fails."""
     step = conversation.start()
     while not isinstance(step, Done):
-        assert step is not None, "no answer here comes in parts"
+        assert step is not None, "expected a client operation without a streaming response"
         step = conversation.on_result(await request.send(step))
     if step.error:
-        raise api_error(step.error)
+        raise to_api_error(step.error)
 
 
-async def _unlock_key(request: ApiRequest) -> Json:
+async def _get_unlock_key(request: ApiRequest) -> Json:
     return {"UnlockKey": (await request.ask(control.GetUnlockKey(), control.UnlockKey)).key}
 
 
-async def _unlock(request: ApiRequest) -> None:
+async def _unlock_swarm(request: ApiRequest) -> None:
     key = request.body("swarm.UnlockRequest")["UnlockKey"]
-    if request.node.lifecycle.idle is not Idle.LOCKED:
+    if request.node.lifecycle.idle is not InactiveReason.LOCKED:
         request.require_manager()
         raise ApiError(409, "swarm is not locked")
     await request.ask(control.UnlockSwarm(key), control.Unlocked)
@@ -342,21 +362,24 @@ async def _unlock(request: ApiRequest) -> None:
 
 
 async def _await_restart(request: ApiRequest) -> None:
-    """Wait a limited time until the node is ready. A restarted one shows its default pool."""
+    """Wait up to `JOIN_TIMEOUT` for a restarted node to register with the swarm again.
+
+    After a restart, `DefaultAddrPool` reports the default pool if none was configured.
+    """
     end = request.session.now + JOIN_TIMEOUT
     while (agent := request.node.agent) and not agent.is_registered and request.session.now < end:
-        await request.session.spend(WATCH_DELAY)
+        await request.session.simulate_latency(WATCH_DELAY)
     if (credentials := request.node.credentials) is not None:
         extras = request.engines.state.extras.get(credentials.cluster_id, {})
         extras["DefaultAddrPool"] = extras.get("DefaultAddrPool") or [ADDRESS_POOL]
 
 
 ROUTES: Routes = {
-    "GET /swarm": _inspect,
-    "GET /swarm/unlockkey": _unlock_key,
-    "POST /swarm/init": _init,
-    "POST /swarm/join": _join,
-    "POST /swarm/leave": _leave,
-    "POST /swarm/update": _update,
-    "POST /swarm/unlock": _unlock,
+    "GET /swarm": _inspect_swarm,
+    "GET /swarm/unlockkey": _get_unlock_key,
+    "POST /swarm/init": _init_swarm,
+    "POST /swarm/join": _join_swarm,
+    "POST /swarm/leave": _leave_swarm,
+    "POST /swarm/update": _update_swarm,
+    "POST /swarm/unlock": _unlock_swarm,
 }

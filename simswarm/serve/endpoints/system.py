@@ -1,4 +1,4 @@
-"""`/_ping`, `/version`, `/info`, `/system/df` and `/plugins`."""
+"""Serve the system endpoints: `/_ping`, `/version`, `/info`, `/system/df` and `/plugins`."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from starlette.responses import PlainTextResponse, Response
 
 from simswarm import __version__
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, generic_json
-from simswarm.scenario.model.machines import image_architecture
-from simswarm.serve.daemons import long_id
-from simswarm.serve.endpoints.container_views import summary_json
-from simswarm.serve.endpoints.images import image_usage_json
+from simswarm.docker.api.object_json import Json, generic_resource_to_json
+from simswarm.scenario.model.machines import to_image_architecture
+from simswarm.serve.daemons import make_docker_id
+from simswarm.serve.endpoints.container_views import build_container_summary
+from simswarm.serve.endpoints.images import build_image_disk_usage
 from simswarm.serve.endpoints.swarm import swarm_info
-from simswarm.serve.endpoints.volumes import volume_usage_json
+from simswarm.serve.endpoints.volumes import build_volume_disk_usage
 from simswarm.serve.request import ApiRequest, Routes
 
 _KERNEL = "simulated"
@@ -64,23 +64,21 @@ _CONSTANT_INFO: Json = {
 async def _ping(request: ApiRequest) -> Response:
     headers = {"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
     if request.api.newest >= 42:
-        state, role = (
-            request.node.lifecycle.info.state,
-            "manager" if request.node.manager else "worker",
-        )
+        state = request.node.lifecycle.info.state
+        role = "manager" if request.node.manager else "worker"
         headers["Builder-Version"] = "2"
         headers["Swarm"] = f"{state}/{role}" if state == "active" else state
     return PlainTextResponse("OK" if request.http.method == "GET" else "", headers=headers)
 
 
-async def _version(request: ApiRequest) -> Json:
+async def _get_version(request: ApiRequest) -> Json:
     details = {
         "ApiVersion": f"1.{request.api.newest}",
         "MinAPIVersion": f"1.{request.api.oldest}",
         "GitCommit": "simswarm",
         "GoVersion": "none",
         "Os": request.host.config.description.os,
-        "Arch": image_architecture(request.host.config.description.architecture),
+        "Arch": to_image_architecture(request.host.config.description.architecture),
         "KernelVersion": _KERNEL,
         "BuildTime": "2026-01-01T00:00:00.000000000+00:00",
     }
@@ -93,9 +91,9 @@ async def _version(request: ApiRequest) -> Json:
     }
 
 
-def _engine_info(request: ApiRequest) -> Json:
-    """Return the fields of `/info` whose values depend on the engine."""
-    id, runtimes = long_id(request.name), ["io.containerd.runc.v2", "runc"]
+def _build_version_specific_info(request: ApiRequest) -> Json:
+    """Return the fields of `/info` whose values depend on the Docker Engine version."""
+    id, runtimes = make_docker_id(request.name), ["io.containerd.runc.v2", "runc"]
     is_old = request.api.newest < 42
     if request.api.newest < 43:
         runtimes.append("io.containerd.runtime.v1.linux")
@@ -107,61 +105,62 @@ def _engine_info(request: ApiRequest) -> Json:
     }
 
 
-async def _info(request: ApiRequest) -> Json:
+async def _get_info(request: ApiRequest) -> Json:
     swarm = await swarm_info(request)
     machine, containers = request.host.config.description, request.daemon.containers.values()
     running = sum(container.state.running for container in containers)
     return _CONSTANT_INFO | {
-        **_engine_info(request),
+        **_build_version_specific_info(request),
         "Name": machine.hostname,
         "Containers": len(containers),
         "ContainersRunning": running,
         "ContainersStopped": len(containers) - running,
         "Images": len(request.host.engine.images.by_id),
         "Plugins": {
-            wanted: [name for kind, name in machine.plugins if kind == wanted] or None
-            for wanted in ("Volume", "Network", "Authorization", "Log")
+            plugin_kind: [name for kind, name in machine.plugins if kind == plugin_kind] or None
+            for plugin_kind in ("Volume", "Network", "Authorization", "Log")
         },
         "SystemTime": request.timestamp(request.wall),
         "OSType": machine.os,
         "Architecture": machine.architecture,
         "NCPU": max(1, machine.resources.nano_cpus // 10**9),
         "MemTotal": machine.resources.memory_bytes,
-        "GenericResources": [generic_json(item) for item in machine.resources.generic] or None,
+        "GenericResources": [generic_resource_to_json(item) for item in machine.resources.generic]
+        or None,
         "Labels": [f"{key}={value}" for key, value in machine.engine_labels],
         "Swarm": swarm,
         "Warnings": swarm.get("Warnings"),
     }
 
 
-async def _disk_usage(request: ApiRequest) -> Json:
+async def _get_disk_usage(request: ApiRequest) -> Json:
     return {
         "LayersSize": 0,
-        "Images": image_usage_json(request),
+        "Images": build_image_disk_usage(request),
         "Containers": [
-            summary_json(request, item) | {"SizeRootFs": 0}
+            build_container_summary(request, item) | {"SizeRootFs": 0}
             for item in request.daemon.containers.values()
         ],
-        "Volumes": volume_usage_json(request),
+        "Volumes": build_volume_disk_usage(request),
         "BuildCache": None,
         "BuilderSize": 0,
     }
 
 
-async def _plugins(request: ApiRequest) -> list[Json]:
+async def _list_plugins(request: ApiRequest) -> list[Json]:
     return []
 
 
-async def _plugin(request: ApiRequest) -> None:
+async def _inspect_plugin(request: ApiRequest) -> None:
     raise ApiError(404, f'plugin "{request.ref}" not found')
 
 
 ROUTES: Routes = {
     "GET /_ping": _ping,
     "HEAD /_ping": _ping,
-    "GET /version": _version,
-    "GET /info": _info,
-    "GET /system/df": _disk_usage,
-    "GET /plugins": _plugins,
-    "GET /plugins/{ref:path}/json": _plugin,
+    "GET /version": _get_version,
+    "GET /info": _get_info,
+    "GET /system/df": _get_disk_usage,
+    "GET /plugins": _list_plugins,
+    "GET /plugins/{ref:path}/json": _inspect_plugin,
 }

@@ -1,4 +1,4 @@
-"""`/volumes`: those of one node. They have no content, and the simulation doesn't know of them.
+"""Serve `/volumes` for node-local volumes, which have no content and don't affect the simulation.
 
 Source: moby volume/service/service.go, api/server/router/volume.
 """
@@ -11,75 +11,76 @@ from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json
-from simswarm.serve.endpoints.pruning import has_labels, switch_of, values_of
+from simswarm.serve.endpoints.pruning import get_filter_values, has_labels, parse_bool_filter
 from simswarm.serve.local_volumes import (
     ANONYMOUS_LABEL,
     LocalVolume,
-    mounted_volumes,
-    volume_path,
+    get_mounted_volumes,
+    get_volume_path,
 )
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
 
 _NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
 
 
-def _json(request: ApiRequest, volume: LocalVolume) -> Json:
+def _build_volume_json(request: ApiRequest, volume: LocalVolume) -> Json:
     return {
         "CreatedAt": request.timestamp(volume.created),
         "Driver": volume.driver,
         "Labels": volume.labels,
-        "Mountpoint": volume_path(volume.name),
+        "Mountpoint": get_volume_path(volume.name),
         "Name": volume.name,
         "Options": volume.options,
         "Scope": "local",
     }
 
 
-def _users(request: ApiRequest, name: str) -> list[str]:
-    """List the ids of the containers that have a volume, whether they run or not."""
+def _find_containers_using(request: ApiRequest, name: str) -> list[str]:
+    """Return the ids of all containers, running or stopped, that mount the volume."""
     containers = request.daemon.containers.items()
-    return [id for id, container in containers if name in mounted_volumes(container.state)]
+    return [id for id, container in containers if name in get_mounted_volumes(container.state)]
 
 
-def volume_usage_json(request: ApiRequest) -> list[Json]:
-    """List the volumes as `docker system df` needs them."""
+def build_volume_disk_usage(request: ApiRequest) -> list[Json]:
+    """Return the node's volumes in the format of `docker system df`."""
     return [
-        _json(request, volume) | {"UsageData": {"RefCount": len(_users(request, name)), "Size": 0}}
+        _build_volume_json(request, volume)
+        | {"UsageData": {"RefCount": len(_find_containers_using(request, name)), "Size": 0}}
         for name, volume in request.daemon.volumes.items()
     ]
 
 
-async def _list(request: ApiRequest) -> Json:
+async def _list_volumes(request: ApiRequest) -> Json:
     filters = request.filters(("dangling", "driver", "label", "name"), 400)
-    dangling = switch_of(filters, "dangling")
-    names, drivers = values_of(filters, "name"), values_of(filters, "driver")
-    found = [
-        _json(request, volume)
+    dangling = parse_bool_filter(filters, "dangling")
+    names, drivers = get_filter_values(filters, "name"), get_filter_values(filters, "driver")
+    volumes = [
+        _build_volume_json(request, volume)
         for name, volume in request.daemon.volumes.items()
         if has_labels(volume.labels or {}, filters)
         and (not names or any(matches_pattern(name, pattern) for pattern in names))
         and (not drivers or volume.driver in drivers)
-        and dangling in (None, not _users(request, name))
+        and dangling in (None, not _find_containers_using(request, name))
     ]
-    return {"Volumes": found, "Warnings": None}
+    return {"Volumes": volumes, "Warnings": None}
 
 
-def _find(request: ApiRequest) -> LocalVolume:
+def _find_volume(request: ApiRequest) -> LocalVolume:
     if request.ref not in request.daemon.volumes:
         raise ApiError(404, f"get {request.ref}: no such volume")
     return request.daemon.volumes[request.ref]
 
 
-async def _inspect(request: ApiRequest) -> Json:
-    return _json(request, _find(request))
+async def _inspect_volume(request: ApiRequest) -> Json:
+    return _build_volume_json(request, _find_volume(request))
 
 
-async def _create(request: ApiRequest) -> Response:
+async def _create_volume(request: ApiRequest) -> Response:
     body = request.body("request.VolumeCreateBody")
     name, labels = body.get("Name"), body.get("Labels")
     if not name:
-        name = request.daemon.new_id()
-        if request.api.asked >= 42:
+        name = request.daemon.generate_id()
+        if request.api.requested >= 42:
             labels = {**(labels or {}), ANONYMOUS_LABEL: ""}
     if len(name) > 1 and not re.fullmatch(f"{_NAME}+", name):
         raise ApiError(
@@ -89,40 +90,40 @@ async def _create(request: ApiRequest) -> Response:
         )
     driver, options = body.get("Driver", "local"), body.get("DriverOpts")
     request.daemon.add_volume(LocalVolume(name, request.wall, driver, labels, options))
-    return json_response(_json(request, request.daemon.volumes[name]), 201)
+    return json_response(_build_volume_json(request, request.daemon.volumes[name]), 201)
 
 
-async def _remove(request: ApiRequest) -> Response:
-    if request.ref in request.daemon.volumes or not request.flag("force"):
-        name = _find(request).name
-        if users := _users(request, name):
+async def _remove_volume(request: ApiRequest) -> Response:
+    if request.ref in request.daemon.volumes or not request.parse_bool("force"):
+        name = _find_volume(request).name
+        if users := _find_containers_using(request, name):
             raise ApiError(409, f"remove {name}: volume is in use - [{', '.join(users)}]")
         request.daemon.remove_volume(name, request.wall)
     return Response(status_code=204)
 
 
-async def _prune(request: ApiRequest) -> Json:
+async def _prune_volumes(request: ApiRequest) -> Json:
     """Remove unused volumes; since API 1.42 only anonymous ones, unless the filter `all` is set."""
     filters = request.filters(("all", "label", "label!"), 400)
-    if request.api.asked >= 42 and not switch_of(filters, "all"):
+    if request.api.requested >= 42 and not parse_bool_filter(filters, "all"):
         filters = (*filters, ("label", ANONYMOUS_LABEL))
     names = [
         name
         for name, volume in request.daemon.volumes.items()
         if volume.driver == "local"
-        and not (volume.options or _users(request, name))
+        and not (volume.options or _find_containers_using(request, name))
         and has_labels(volume.labels or {}, filters)
     ]
     for name in names:
         request.daemon.remove_volume(name, request.wall)
-    request.daemon.report_object("volume", "prune", "", request.wall, {"reclaimed": "0"})
+    request.daemon.emit_object_event("volume", "prune", "", request.wall, {"reclaimed": "0"})
     return {"VolumesDeleted": names, "SpaceReclaimed": 0}
 
 
 ROUTES: Routes = {
-    "GET /volumes": _list,
-    "POST /volumes/create": _create,
-    "POST /volumes/prune": _prune,
-    "GET /volumes/{ref}": _inspect,
-    "DELETE /volumes/{ref}": _remove,
+    "GET /volumes": _list_volumes,
+    "POST /volumes/create": _create_volume,
+    "POST /volumes/prune": _prune_volumes,
+    "GET /volumes/{ref}": _inspect_volume,
+    "DELETE /volumes/{ref}": _remove_volume,
 }

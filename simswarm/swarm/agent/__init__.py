@@ -1,9 +1,10 @@
-"""The worker side of a node: session, assignments, tasks, reports.
+"""The swarm agent, which runs the tasks assigned to a node and reports their status.
 
-It talks to the managers only through `wire`. Reading order: `session` (the connection to
-a manager, and status reports), `container` (its configuration, secrets and volumes), `task` (one
-task towards its desired state), `taskdb` (state that survives a restart), `worker` (all tasks),
-`logs` (container logs), `agent` (the whole).
+The agent communicates with the managers only through the messages in `wire`. Reading order:
+`session` (the connection to a manager, and status reports), `container` (container configuration,
+secrets and volumes), `task` (drives one task to its desired state), `taskdb` (state that survives a
+restart), `worker` (all tasks of the node), `logs` (container logs), `agent` (connects these
+components).
 """
 
 from simswarm.swarm.agent.agent import Agent

@@ -1,4 +1,4 @@
-"""The agent: connects session, worker, reporter and log publisher.
+"""A node's agent, which connects its dispatcher session, worker, reporter and log publisher.
 
     managers ──assignments──▶ Worker ──▶ TaskManager ⇄ engine
         ▲                       │ status: database, then
@@ -11,8 +11,8 @@ Invariants:
         for this write.
 
 Source: swarmkit agent/agent.go. There the agent reads its node's description every 20 s; here the
-node reports changes with `describe`.
-Not here: joining and certificates (`node/enrolment.py`).
+node reports changes with `update_description`.
+Joining and certificates are implemented in `node/enrolment.py`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from simswarm.swarm.agent.session import (
 from simswarm.swarm.agent.taskdb import DATABASE_OWNER, TASKS_FILE, TaskDatabase
 from simswarm.swarm.agent.worker import TASK_OWNER, Worker
 from simswarm.swarm.base.effects import Address, Channel, EngineResult, Outbox, TimerKey, Token
-from simswarm.swarm.base.engine import ContainerPrinted, EngineOccurrence
+from simswarm.swarm.base.engine import ContainerEventPayload, ContainerLogBatch
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.objects import (
@@ -46,11 +46,11 @@ from simswarm.swarm.wire.dispatcher import Assignments, SessionMessage, ToAgent
 from simswarm.swarm.wire.logs import Subscription, Unsubscribe
 
 AGENT_OWNERS = ("agent", DATABASE_OWNER, TASK_OWNER, VOLUME_OWNER, LOGS_OWNER)
-"""Owners of the agent's timers, writes and engine commands."""
+"""The `owner` tags that mark timers, disk writes and engine results as belonging to the agent."""
 
 
 class Agent:
-    """The worker side of one node."""
+    """The swarm agent of one node, which runs assigned tasks and reports their status."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class Agent:
         managers: Sequence[Address],
         local: Address | None = None,
     ) -> None:
-        """Restore an agent from its disk.
+        """Create the agent, and restore its task database from the node's disk.
 
         `managers` are tried first; `local` is this node's address if it is a manager.
 
@@ -74,9 +74,9 @@ class Agent:
         self.node: Node | None = None
         """This node's own object, as the managers last sent it."""
         self.was_registered = False
-        """True once it has had a session."""
+        """True once the agent has opened at least one session."""
         self.is_leaving = False
-        """True once it was told to remove its tasks and leave the swarm."""
+        """True once `leave` has been called."""
         self._stopped = False
         self._database = TaskDatabase(out, disk.get(TASKS_FILE, b""))
         self._reporter = Reporter(out, node_id)
@@ -95,8 +95,8 @@ class Agent:
         self._logs = LogPublisher(out, node_id, self.session)
 
     @property
-    def unwritten(self) -> bool:
-        """True if a recorded change isn't durable yet."""
+    def has_pending_writes(self) -> bool:
+        """True if a change to the task database isn't durable yet."""
         return self._database.token != 0
 
     @property
@@ -110,11 +110,11 @@ class Agent:
         return self._database.tasks.values()
 
     def task(self, id: str) -> Task | None:
-        """Return a task of this node that hasn't ended."""
+        """Return the task with this id, or None if the worker doesn't manage such a task."""
         return self._worker.task(id)
 
     def running_tasks(self) -> Iterator[tuple[Task, bool]]:
-        """Yield the tasks whose containers run, and whether they take requests."""
+        """Yield each running task, with a flag that is True if it accepts requests."""
         return self._worker.running_tasks()
 
     def starting_tasks(self) -> Iterator[Task]:
@@ -132,7 +132,7 @@ class Agent:
             self.session.receive(source, message)
             self.finish()
 
-    def timer(self, key: TimerKey) -> None:
+    def on_timer(self, key: TimerKey) -> None:
         if self._stopped:
             return
         if key == SESSION_TIMER:
@@ -143,7 +143,7 @@ class Agent:
             self._worker.on_timer(key)
         self.finish()
 
-    def engine_result(self, result: EngineResult) -> None:
+    def on_engine_result(self, result: EngineResult) -> None:
         if not self._stopped:
             if result.owner == LOGS_OWNER:
                 self._logs.on_result(result.id)
@@ -153,35 +153,35 @@ class Agent:
                 self._worker.on_result(result.id, result.outcome)
             self.finish()
 
-    def engine_event(self, occurrence: EngineOccurrence) -> None:
+    def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
         if not self._stopped:
-            if isinstance(occurrence, ContainerPrinted):
-                self._logs.on_printed(occurrence)
+            if isinstance(occurrence, ContainerLogBatch):
+                self._logs.on_container_output(occurrence)
             else:
                 self._worker.on_event(occurrence)
             self.finish()
 
-    def peer_lost(self, target: Address, channel: Channel) -> None:
+    def on_peer_lost(self, target: Address, channel: Channel) -> None:
         if not self._stopped:
-            self.session.peer_lost(target, channel)
+            self.session.on_peer_lost(target, channel)
             self.finish()
 
-    def written(self, token: Token) -> None:
-        self._database.written(token)
+    def on_written(self, token: Token) -> None:
+        self._database.on_written(token)
 
-    def describe(self, description: NodeDescription) -> None:
-        """Register again, because the node's description has changed."""
+    def update_description(self, description: NodeDescription) -> None:
+        """Register with the managers again, to send them the node's changed description."""
         if not self._stopped:
             self.session.restart(description)
             self.finish()
 
     def use_manager(self, local: Address | None) -> None:
-        """Use this node's own manager at this address, or none if it has stopped."""
+        """Set the address of this node's local manager; None means that it has stopped."""
         self.session.use_manager(local)
         self.finish()
 
     def select_manager(self) -> Address | None:
-        """Return a manager for requests outside the session, or None."""
+        """Choose a manager for a request outside the session; return None if none is known."""
         return self._remotes.select()
 
     def leave(self) -> None:
@@ -196,42 +196,42 @@ class Agent:
 
     @property
     def is_registered(self) -> bool:
-        """True if it has an open session with a manager."""
+        """True if the agent has an open session with a manager."""
         return self.session.phase is Phase.OPEN
 
     @property
     def is_idle(self) -> bool:
-        """True if no task is left, not even one that is being removed."""
+        """True if the agent has no tasks, including tasks that are still being removed."""
         return self._worker.is_idle
 
     @property
     def has_left(self) -> bool:
-        """True if no task is left after `leave`, on the engine or on the disk."""
-        return self.is_idle and not self.unwritten
+        """True if `leave` has completed: no task remains in the engine or in the task database."""
+        return self.is_idle and not self.has_pending_writes
 
     def shutdown(self) -> None:
         """Ignore all further inputs; containers keep running."""
         self._stopped = True
 
     def finish(self) -> None:
-        """Write what was recorded for this input, then send reports."""
+        """Finish handling an input: resume waiting tasks, flush the database, and send reports."""
         self._worker.start_waiting_tasks()
         self._database.flush()
-        self._reporter.send_next(self.session, self._database.token)
+        self._reporter.send_next_report(self.session, self._database.token)
 
     # ── callbacks of the session ─────────────────────────────────────────────────────────────
 
     def on_registered(self) -> None:
-        """Report all tasks again: the managers may have lost their status."""
+        """Resend the status of every task when a session opens, in case the managers lost it."""
         self.was_registered = True
-        self._worker.report_all()
+        self._worker.report_all_statuses()
 
     def on_session_message(self, message: SessionMessage) -> None:
-        """Store the node object and the list of managers; forget managers that aren't listed."""
+        """Store the node object and manager list from a session message; drop unlisted managers."""
         if self.node is not None and self.node.attachments != message.node.attachments:
-            kept = {attachment.network_id for attachment in message.node.attachments}
-            had = (attachment.network_id for attachment in self.node.attachments)
-            self._worker.on_detached(id for id in had if id not in kept)
+            current_ids = {attachment.network_id for attachment in message.node.attachments}
+            previous_ids = (attachment.network_id for attachment in self.node.attachments)
+            self._worker.on_detached(id for id in previous_ids if id not in current_ids)
         self.node = message.node
         for manager, weight in message.managers:
             self._remotes.observe(manager, weight)
@@ -242,20 +242,20 @@ class Agent:
         self._worker.assign(message)
 
     def on_status_accepted(self, request: int) -> None:
-        self._reporter.accepted(request)
+        self._reporter.on_accepted(request)
 
     def on_subscription(self, message: Subscription | Unsubscribe) -> None:
-        """Start or stop publishing logs."""
+        """Start or stop publishing container logs, as a log subscription message requests."""
         if isinstance(message, Subscription):
             self._logs.subscribe(message, self.tasks)
         else:
             self._logs.unsubscribe(message.id)
-        self._worker.on_status = self._logs.on_task if self._logs.follows else None
+        self._worker.on_status = self._logs.on_task if self._logs.has_follow_subscription else None
 
     def on_session_lost(self) -> None:
-        """Mark reports under way as unsent."""
-        self._reporter.session_lost()
-        self._logs.session_lost()
+        """Requeue the in-flight status report, and end all log subscriptions."""
+        self._reporter.on_session_lost()
+        self._logs.on_session_lost()
         self._worker.on_status = None
 
     def check_invariants(self) -> None:

@@ -33,9 +33,9 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import labels
-from simswarm.swarm.base.volume_queue import Answer, VolumeQueue
+from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.model.defaults import STOP_GRACE
-from simswarm.swarm.model.expansion import expand_templates, expanded_payload
+from simswarm.swarm.model.expansion import expand_payload_template, expand_templates
 from simswarm.swarm.model.objects import (
     Config,
     NodeDescription,
@@ -43,11 +43,11 @@ from simswarm.swarm.model.objects import (
     SecretOrConfig,
     SecretOrConfigKey,
     Task,
-    secrets_and_configs_of,
+    list_secrets_and_configs,
 )
 from simswarm.swarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind, fingerprint
 from simswarm.swarm.model.specs import ContainerSpec
-from simswarm.swarm.model.volumes import CLUSTER, node_data
+from simswarm.swarm.model.volumes import CLUSTER, find_node_local_data
 from simswarm.swarm.wire.dispatcher import (
     AssignmentChange,
     Assignments,
@@ -58,7 +58,7 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseVolume,
 )
 
-SECRETS_FOLDER = "/run/secrets/"
+SECRETS_DIRECTORY = "/run/secrets/"
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -69,12 +69,12 @@ class NodeDependencies:
     secrets_and_configs: dict[SecretOrConfigKey, SecretOrConfig] = field(default_factory=dict)
     """All secrets and configs, by kind and id."""
     _services: dict[SecretOrConfigKey, str] = field(default_factory=dict)
-    """The name of the service that each was delivered for."""
+    """The name of the service for which each secret or config was delivered."""
 
     def apply(self, message: Assignments, tasks: Iterable[Task]) -> None:
-        """Store the secrets and configs that a message assigns, and drop those that it releases."""
+        """Add and remove secrets and configs according to the managers' assignment message."""
         assigned = {
-            _key(change.item): change.item
+            _get_dependency_key(change.item): change.item
             for change in message.changes
             if isinstance(change, AssignSecretOrConfig)
         }
@@ -87,99 +87,112 @@ class NodeDependencies:
                 if isinstance(change, ReleaseSecretOrConfig)
             ]
         for key in released:
-            self._drop(key)
+            self._drop_dependency(key)
         if assigned:
             services = {
                 key: task.service_name
                 for task in tasks
-                for key in secrets_and_configs_of(task.spec)
+                for key in list_secrets_and_configs(task.spec)
             }
             for key, item in assigned.items():
                 kind, id = key
-                self._put(key, item, services.get((kind, id.partition(".")[0]), ""))
+                self._store_dependency(key, item, services.get((kind, id.partition(".")[0]), ""))
 
     def files(self, task: Task, node: NodeDescription) -> tuple[ContainerFile, ...]:
-        """Return the files for a task's container.
+        """Return the secret and config files to mount in a task's container.
 
         Raises:
-            NotFound: a secret or config isn't on this node, or its template can't be expanded.
+            NotFound: A secret or config isn't on this node, or its template can't be expanded.
         """
         container = task.spec.container
         if not (container.secrets or container.configs):
             return ()
         return (
-            *(self._file("secret", reference, task, node) for reference in container.secrets),
-            *(self._file("config", reference, task, node) for reference in container.configs),
+            *(self._build_file("secret", reference, task, node) for reference in container.secrets),
+            *(self._build_file("config", reference, task, node) for reference in container.configs),
         )
 
-    def _file(
-        self, kind: SecretOrConfigKind, wanted: Reference, task: Task, node: NodeDescription
+    def _build_file(
+        self, kind: SecretOrConfigKind, reference: Reference, task: Task, node: NodeDescription
     ) -> ContainerFile:
-        spec = self._find(kind, wanted, task.id).spec
+        spec = self._find_dependency(kind, reference, task.id).spec
         data = spec.data
         if spec.templating:
             try:
-                data = expanded_payload(spec, task, node, partial(self._read, task))
+                data = expand_payload_template(
+                    spec, task, node, partial(self._read_dependency_data, task)
+                )
             except SimswarmError as error:
-                reason = f"failed to expand templated {kind} {wanted.id}: {error.message}"
+                reason = f"failed to expand templated {kind} {reference.id}: {error.message}"
                 raise NotFound(f"unable to get {kind} from {kind} store: {reason}") from None
-        return ContainerFile(file_path(kind, wanted), data, wanted.uid, wanted.gid, wanted.mode)
+        return ContainerFile(
+            get_mount_path(kind, reference), data, reference.uid, reference.gid, reference.mode
+        )
 
-    def _find(self, kind: SecretOrConfigKind, wanted: Reference, task_id: str) -> SecretOrConfig:
-        task_payload = self.secrets_and_configs.get((kind, f"{wanted.id}.{task_id}"))
-        item = task_payload or self.secrets_and_configs.get((kind, wanted.id))
+    def _find_dependency(
+        self, kind: SecretOrConfigKind, reference: Reference, task_id: str
+    ) -> SecretOrConfig:
+        task_payload = self.secrets_and_configs.get((kind, f"{reference.id}.{task_id}"))
+        item = task_payload or self.secrets_and_configs.get((kind, reference.id))
         if item is None:
-            raise NotFound(f"unable to get {kind} from {kind} store: {kind} {wanted.id} not found")
+            raise NotFound(
+                f"unable to get {kind} from {kind} store: {kind} {reference.id} not found"
+            )
         return item
 
-    def _read(self, task: Task, kind: SecretOrConfigKind, file: str) -> bytes:
+    def _read_dependency_data(self, task: Task, kind: SecretOrConfigKind, file: str) -> bytes:
         container = task.spec.container
         for reference in container.secrets if kind == "secret" else container.configs:
             if reference.file == file:
-                return self._find(kind, reference, task.id).spec.data
+                return self._find_dependency(kind, reference, task.id).spec.data
         raise NotFound(f"{kind} target {file} not found")
 
-    def _put(self, key: SecretOrConfigKey, item: SecretOrConfig, service: str) -> None:
+    def _store_dependency(self, key: SecretOrConfigKey, item: SecretOrConfig, service: str) -> None:
         if key not in self.secrets_and_configs:
             self._services[key] = service
-            self._observe(item, "delivered", service)
+            self._trace_dependency(item, "delivered", service)
         self.secrets_and_configs[key] = item
 
-    def _drop(self, key: SecretOrConfigKey) -> None:
+    def _drop_dependency(self, key: SecretOrConfigKey) -> None:
         item = self.secrets_and_configs.pop(key, None)
         if item is not None:
-            self._observe(item, "removed", self._services.pop(key))
+            self._trace_dependency(item, "removed", self._services.pop(key))
 
-    def _observe(self, item: SecretOrConfig, event: str, service: str) -> None:
-        shown = fingerprint(item.spec.data)
+    def _trace_dependency(self, item: SecretOrConfig, event: str, service: str) -> None:
+        digest = fingerprint(item.spec.data)
         name = item.spec.name
         if isinstance(item, Secret):
-            self._out.observe(f"secret.{event}", secret=name, service=service, sha256=shown)
+            self._out.observe(f"secret.{event}", secret=name, service=service, sha256=digest)
         else:
-            self._out.observe(f"config.{event}", config=name, service=service, sha256=shown)
+            self._out.observe(f"config.{event}", config=name, service=service, sha256=digest)
 
 
-def file_path(kind: SecretOrConfigKind, reference: Reference) -> str:
+def get_mount_path(kind: SecretOrConfigKind, reference: Reference) -> str:
     """Return the absolute path of a secret or config in its container."""
     path = reference.file or reference.name
-    return path if path.startswith("/") else (SECRETS_FOLDER if kind == "secret" else "/") + path
+    if path.startswith("/"):
+        return path
+    directory = SECRETS_DIRECTORY if kind == "secret" else "/"
+    return directory + path
 
 
-def empty_files(task: Task) -> tuple[ContainerFile, ...]:
-    """Return the files of a task's container without their content."""
+def build_empty_files(task: Task) -> tuple[ContainerFile, ...]:
+    """Return the secret and config files of a task's container, with empty content."""
     spec = task.spec.container
     return tuple(
-        ContainerFile(file_path(kind, one), b"", one.uid, one.gid, one.mode)
+        ContainerFile(
+            get_mount_path(kind, reference), b"", reference.uid, reference.gid, reference.mode
+        )
         for kind, references in zip(KINDS, (spec.secrets, spec.configs), strict=True)
-        for one in references
+        for reference in references
     )
 
 
-def _key(item: SecretOrConfig) -> SecretOrConfigKey:
+def _get_dependency_key(item: SecretOrConfig) -> SecretOrConfigKey:
     return ("config" if isinstance(item, Config) else "secret", item.id)
 
 
-def container_config(
+def build_container_config(
     task: Task, node: NodeDescription, files: tuple[ContainerFile, ...] = ()
 ) -> ContainerConfig:
     """Return the configuration of a task's container. `files` are its secrets and configs.
@@ -195,7 +208,8 @@ def container_config(
             raise InvalidSpec(
                 'invalid mount config for type "bind": field Source must not be empty'
             )
-    name, ports = task.name, () if task.endpoint is None else task.endpoint.ports
+    name = task.name
+    ports = () if task.endpoint is None else task.endpoint.ports
     swarm_labels = {
         "com.docker.swarm.node.id": task.node_id,
         "com.docker.swarm.service.id": task.service_id,
@@ -221,7 +235,7 @@ def container_config(
         files=files,
         options=spec.options,
         stop_signal=spec.stop_signal,
-        mounts=container_mounts(spec),
+        mounts=build_container_mounts(spec),
         log_driver=task.spec.log_driver,
         is_job=task.job_iteration is not None,
         networks=tuple(network.name for network in task.networks),
@@ -229,14 +243,16 @@ def container_config(
     )
 
 
-def mount_error(spec: ContainerSpec, node: NodeDescription) -> str:
-    """Return the reason why a node doesn't accept a task with these mounts; empty if it does.
+def find_mount_error(spec: ContainerSpec, node: NodeDescription) -> str:
+    """Validate a container's mounts; return Docker's error message, or "" if they are valid.
 
     Templates are not expanded yet. Paths on Windows aren't checked.
 
     Source: moby daemon/cluster/executor/container/validate.go.
     """
-    for mount in spec.mounts if node.os == "linux" else ():
+    if node.os != "linux":
+        return ""
+    for mount in spec.mounts:
         kind, source = mount.kind, mount.source
         if kind != "npipe" and not mount.target.startswith("/"):
             return f"invalid mount target, must be an absolute path: {mount.target}"
@@ -251,24 +267,30 @@ def mount_error(spec: ContainerSpec, node: NodeDescription) -> str:
     return ""
 
 
-def container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:
-    """Return the mounts of a spec as the engine gets them."""
+def build_container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:
+    """Convert the mounts of a container spec to the engine's format."""
     mounts = []
-    for one in spec.mounts:
-        options = labels({**dict(one.options), "driver": one.driver}) if one.driver else one.options
-        mounts.append(ContainerMount(one.kind, one.source, one.target, one.read_only, options))
+    for mount in spec.mounts:
+        options = (
+            labels({**dict(mount.options), "driver": mount.driver})
+            if mount.driver
+            else mount.options
+        )
+        mounts.append(
+            ContainerMount(mount.kind, mount.source, mount.target, mount.read_only, options)
+        )
     return tuple(mounts)
 
 
-def data_fields(task: Task, node: NodeDescription) -> dict[str, Field]:
-    """Return the fields of a `task.data` record; empty if the task uses no data of its node.
+def build_data_trace_fields(task: Task, node: NodeDescription) -> dict[str, Field]:
+    """Return the fields of a `task.data` trace record, or {} if the task has no node-local data.
 
     Raises:
         InvalidSpec: a template in the spec can't be expanded.
     """
     if not task.spec.container.mounts:
         return {}
-    data = node_data(expand_templates(task, node).mounts)
+    data = find_node_local_data(expand_templates(task, node).mounts)
     if not (data.volumes or data.folders or data.unnamed):
         return {}
     return {
@@ -281,18 +303,18 @@ def data_fields(task: Task, node: NodeDescription) -> dict[str, Field]:
     }
 
 
-def stop_grace(task: Task) -> Duration:
-    """Return how long a container may take to stop after SIGTERM."""
+def get_stop_grace_period(task: Task) -> Duration:
+    """Return the stop grace period: the time between SIGTERM and SIGKILL."""
     grace = task.spec.container.stop_grace
     return STOP_GRACE if grace is None else max(grace, 0)  # Swarm accepts negative values.
 
 
 VOLUME_OWNER = "volume"
-"""Owner of the timers and engine commands."""
+"""The owner name on timers and engine commands for cluster volumes."""
 
 
-class VolumeUser(Protocol):
-    """Callbacks to the owner of this node's tasks."""
+class VolumeObserver(Protocol):
+    """Callbacks that notify the worker when a cluster volume is mounted or unmounted."""
 
     def on_volume_mounted(self, id: str) -> None:
         """Called when a volume was mounted."""
@@ -306,7 +328,7 @@ class NodeVolumes:
 
     A task with cluster volumes stays PREPARING until all of them are mounted. As in Swarm there is
     no timeout, and the task's status doesn't show the reason; the trace does. After a restart the
-    node knows no volumes until the managers send them again.
+    node has no volume assignments until the managers send them again.
 
     Invariants:
         I1. A volume that has to be released is available to no task.
@@ -316,44 +338,44 @@ class NodeVolumes:
     (waitClusterVolumes). Not modelled: the plugins' use of a volume's secrets.
     """
 
-    def __init__(self, out: Outbox, user: VolumeUser) -> None:
+    def __init__(self, out: Outbox, user: VolumeObserver) -> None:
         self._out = out
         self._user = user
         self._volume_queue = VolumeQueue(out, VOLUME_OWNER, 0, self)
-        self._wanted: dict[str, AssignVolume | ReleaseVolume] = {}
+        self._assignments: dict[str, AssignVolume | ReleaseVolume] = {}
         self._mounted: dict[str, None] = {}
-        self._awaited: dict[str, str] = {}
-        """By task: the volumes that it waits for, as last traced."""
+        self._missing_by_task: dict[str, str] = {}
+        """The volumes that each task is waiting for, as last written to the trace."""
 
-    def take(self, changes: Iterable[AssignmentChange]) -> None:
-        """Take the volume changes from a message.
+    def apply_changes(self, changes: Iterable[AssignmentChange]) -> None:
+        """Queue the mounts and unmounts that an assignment message requests.
 
-        Volumes that it doesn't mention stay as they are, even if the message is a complete set.
+        Volumes that the message doesn't mention are unchanged, even if it is a complete set.
         """
         for change in changes:
             if isinstance(change, AssignVolume | ReleaseVolume):
-                self._wanted[change.id] = change
+                self._assignments[change.id] = change
                 self._volume_queue.put(change.id)
 
-    def has(self, task: Task) -> bool:
-        """True if all volumes of a task are mounted; traces the missing ones."""
-        lacking = [volume.source for volume in task.volumes if not self._is_mounted(volume.id)]
-        if ",".join(lacking) != self._awaited.get(task.id, ""):
-            self._awaited[task.id] = ",".join(lacking)
+    def are_mounted(self, task: Task) -> bool:
+        """Return True if all of a task's volumes are mounted, and trace any that are missing."""
+        missing = [volume.source for volume in task.volumes if not self._is_mounted(volume.id)]
+        if ",".join(missing) != self._missing_by_task.get(task.id, ""):
+            self._missing_by_task[task.id] = ",".join(missing)
             self._out.observe(
                 "task.awaits",
                 task=task.id,
                 service=task.service_name,
                 slot=task.slot,
-                volumes=self._awaited[task.id],
+                volumes=self._missing_by_task[task.id],
             )
-        return not lacking
+        return not missing
 
     def forget(self, task_id: str) -> None:
-        self._awaited.pop(task_id, None)
+        self._missing_by_task.pop(task_id, None)
 
     def _is_mounted(self, id: str) -> bool:
-        return id in self._mounted and isinstance(self._wanted[id], AssignVolume)
+        return id in self._mounted and isinstance(self._assignments[id], AssignVolume)
 
     def on_result(self, id: int, outcome: Outcome) -> None:
         self._volume_queue.on_result(id, outcome)
@@ -361,30 +383,30 @@ class NodeVolumes:
     def on_timer(self, name: str) -> None:
         self._volume_queue.on_timer(name)
 
-    def volume_commands(self, id: str) -> Sequence[CallVolumePlugin]:
-        """Return the plugin command for a volume, mount or unmount."""
-        wanted = self._wanted.get(id)
-        if wanted is None:
+    def get_volume_commands(self, id: str) -> Sequence[CallVolumePlugin]:
+        """Return the CSI plugin command that mounts or unmounts a cluster volume."""
+        assignment = self._assignments.get(id)
+        if assignment is None:
             return ()
-        operation: VolumeOperation = "mount" if isinstance(wanted, AssignVolume) else "unmount"
-        return (CallVolumePlugin(wanted.plugin, operation, wanted.volume),)
+        operation: VolumeOperation = "mount" if isinstance(assignment, AssignVolume) else "unmount"
+        return (CallVolumePlugin(assignment.plugin, operation, assignment.volume),)
 
-    def on_answers(self, id: str, answers: tuple[Answer, ...]) -> None:
-        """Handle the plugin's answer. If the opposite is wanted by now, that comes next."""
-        ((command, outcome),) = answers
+    def on_results(self, id: str, results: tuple[PluginResult, ...]) -> None:
+        """Handle a plugin's response, then undo the mount or unmount if the assignment changed."""
+        ((command, outcome),) = results
         error = self._volume_queue.observe(command, outcome, None)
         if not error:
-            self._succeeded(id, command)
+            self._on_volume_command_succeeded(id, command)
         self._volume_queue.done(failed=bool(error))
 
-    def _succeeded(self, id: str, command: CallVolumePlugin) -> None:
-        wanted = isinstance(self._wanted[id], AssignVolume)
+    def _on_volume_command_succeeded(self, id: str, command: CallVolumePlugin) -> None:
+        is_assigned = isinstance(self._assignments[id], AssignVolume)
         if command.operation == "mount":
             self._mounted[id] = None
-            if wanted:
+            if is_assigned:
                 self._user.on_volume_mounted(id)
         else:
             self._mounted.pop(id, None)
-            if not wanted:
-                del self._wanted[id]
+            if not is_assigned:
+                del self._assignments[id]
                 self._user.on_volume_released(id)

@@ -11,7 +11,7 @@ Invariants:
 Source: swarmkit agent/worker.go (Subscribe), agent/task.go; moby
 daemon/cluster/executor/container/controller.go (Logs). Without `follow`, moby waits for containers
 that don't run yet; here they have an empty log.
-Not here: the choice of nodes (`manager/dispatcher/logbroker.py`).
+The nodes that receive a subscription are chosen in `manager/dispatcher/logbroker.py`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 
 from simswarm.swarm.agent.session import Session
 from simswarm.swarm.base.effects import Channel, Outbox
-from simswarm.swarm.base.engine import ContainerPrinted, LogLine, ReadLog
+from simswarm.swarm.base.engine import ContainerLogBatch, LogLine, ReadLog
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.wire.logs import PublishLogs, Subscription
 
@@ -29,73 +29,73 @@ LOGS_OWNER = "logs"
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class _Reading:
-    """One subscription: the tasks that are read for it, and the engine commands that read them."""
+class _SubscriptionState:
+    """The state of a log subscription: its matching tasks and its running log read commands."""
 
     subscription: Subscription
     tasks: dict[str, None] = field(default_factory=dict)
     commands: dict[int, None] = field(default_factory=dict)
-    """Commands that have not ended."""
+    """The ids of the `ReadLog` commands that are still running."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class LogPublisher:
-    """The subscriptions of the current session."""
+    """Streams container logs to the log subscriptions of the current session."""
 
     _out: Outbox
     _node_id: str
     _session: Session
-    _open: dict[int, _Reading] = field(default_factory=dict)
-    _commands: dict[int, _Reading] = field(default_factory=dict)
+    _subscriptions: dict[int, _SubscriptionState] = field(default_factory=dict)
+    _commands: dict[int, _SubscriptionState] = field(default_factory=dict)
 
     @property
-    def follows(self) -> bool:
-        """True if a subscription needs to know about new containers."""
-        return any(reading.subscription.options.follow for reading in self._open.values())
+    def has_follow_subscription(self) -> bool:
+        """True if any subscription uses `follow`, and so must include new containers."""
+        return any(state.subscription.options.follow for state in self._subscriptions.values())
 
     def subscribe(self, message: Subscription, tasks: Collection[Task]) -> None:
-        """Start to read the logs of all matching tasks."""
-        if message.id in self._open:
+        """Start a log subscription, and begin reading the logs of all tasks that match it."""
+        if message.id in self._subscriptions:
             self.unsubscribe(message.id)
-        reading = self._open[message.id] = _Reading(message)
+        state = self._subscriptions[message.id] = _SubscriptionState(message)
         for task in tasks:
-            self._read(reading, task)
-        self._end_if_complete(reading)
+            self._start_reading_log(state, task)
+        self._end_subscription_if_complete(state)
 
     def unsubscribe(self, id: int) -> None:
         """Stop a subscription and its engine commands."""
-        reading = self._open.pop(id, None)
-        if reading is not None:
-            for command in reading.commands:
+        state = self._subscriptions.pop(id, None)
+        if state is not None:
+            for command in state.commands:
                 del self._commands[command]
                 self._out.cancel_engine(command)
 
-    def session_lost(self) -> None:
-        """End all subscriptions."""
-        for id in tuple(self._open):
+    def on_session_lost(self) -> None:
+        """End all log subscriptions, because the session with the manager has ended."""
+        for id in tuple(self._subscriptions):
             self.unsubscribe(id)
 
     def on_task(self, task: Task) -> None:
-        """Read a task's log if a subscription follows new tasks and it has a container now."""
-        for reading in self._open.values():
-            if reading.subscription.options.follow:
-                self._read(reading, task)
+        """Start reading a task's log for all `follow` subscriptions, once it has a container."""
+        for state in self._subscriptions.values():
+            if state.subscription.options.follow:
+                self._start_reading_log(state, task)
 
-    def on_printed(self, printed: ContainerPrinted) -> None:
-        reading = self._open.get(printed.reader)
-        if reading is not None:
-            self._publish(reading, printed.task, printed.lines)
+    def on_container_output(self, printed: ContainerLogBatch) -> None:
+        state = self._subscriptions.get(printed.reader)
+        if state is not None:
+            self._publish_lines(state, printed.task, printed.lines)
 
     def on_result(self, command: int) -> None:
-        """Handle the end of a log."""
-        reading = self._commands.pop(command, None)
-        if reading is not None:
-            del reading.commands[command]
-            self._end_if_complete(reading)
+        """Handle the completion of a `ReadLog` command."""
+        state = self._commands.pop(command, None)
+        if state is not None:
+            del state.commands[command]
+            self._end_subscription_if_complete(state)
 
-    def _read(self, reading: _Reading, task: Task) -> None:
-        container, subscription = task.status.container, reading.subscription
-        if container is None or not container.id or task.id in reading.tasks:
+    def _start_reading_log(self, state: _SubscriptionState, task: Task) -> None:
+        container, subscription = task.status.container, state.subscription
+        if container is None or not container.id or task.id in state.tasks:
             return
         if subscription.selector.matches(task):
             options = subscription.options
@@ -103,17 +103,17 @@ class LogPublisher:
                 container.id, task.id, subscription.id, options.tail, options.since, options.follow
             )
             command = self._out.run_engine(read, LOGS_OWNER)
-            reading.tasks[task.id] = reading.commands[command] = None
-            self._commands[command] = reading
+            state.tasks[task.id] = state.commands[command] = None
+            self._commands[command] = state
 
-    def _end_if_complete(self, reading: _Reading) -> None:
-        if not reading.commands and not reading.subscription.options.follow:
-            del self._open[reading.subscription.id]
-            self._publish(reading)
+    def _end_subscription_if_complete(self, state: _SubscriptionState) -> None:
+        if not state.commands and not state.subscription.options.follow:
+            del self._subscriptions[state.subscription.id]
+            self._publish_lines(state)
 
-    def _publish(
-        self, reading: _Reading, task_id: str = "", lines: tuple[LogLine, ...] = ()
+    def _publish_lines(
+        self, state: _SubscriptionState, task_id: str = "", lines: tuple[LogLine, ...] = ()
     ) -> None:
-        session, id = self._session, reading.subscription.id
+        session, id = self._session, state.subscription.id
         message = PublishLogs(self._node_id, session.id, id, task_id, lines)
         self._out.send(session.target, message, Channel.CONTROL)

@@ -1,8 +1,8 @@
-"""A node's own copies of the swarm's networks.
+"""The node-local copies that a Docker engine creates of swarm-scoped networks.
 
 The engine creates a copy for the first task that needs the network, and deletes it when the last
-one has stopped. So a copy outlives a network that was removed from the store, and is in the way of
-a new network:
+such task has stopped. A copy can therefore outlive a network that was removed from the store, and
+conflict with a new network:
 
     same name      the new network's tasks stay STARTING until the copy is gone
     same addresses they are REJECTED
@@ -29,86 +29,87 @@ _PREDEFINED = ("bridge", "host")
 
 
 @dataclass(slots=True)
-class _Copy:
+class _NetworkCopy:
     attachment: Attachment
-    """That of the first task."""
+    """The network attachment of the task that caused the copy to be created."""
     tasks: set[str] = field(default_factory=set)
 
 
 class NetworkCopies:
-    """The networks of the swarm that one engine has."""
+    """The swarm networks that currently exist on one node's engine."""
 
     def __init__(self, out: Outbox) -> None:
         self._out = out
-        self._copies: dict[str, _Copy] = {}
-        """By the network's id."""
-        self._awaited: set[str] = set()
-        """Names of copies that were in the way of another network."""
+        self._copies: dict[str, _NetworkCopy] = {}
+        """The local copies, by network id."""
+        self._conflicting_names: set[str] = set()
+        """The names of copies that block the creation of another network with the same name."""
         self._has_freed_name = False
 
     def create(self, task: Task, rules: Rules) -> str:
-        """Create the copies that a task needs, unless their names are taken.
+        """Create a task's swarm networks on the local engine, unless their names are in use.
 
         Returns:
             The engine's error, or an empty string.
         """
-        for wanted in _copied(task):
-            if wanted.network_id not in self._copies:
+        for network in _list_swarm_networks(task):
+            if network.network_id not in self._copies:
                 others = [copy.attachment for copy in self._copies.values()]
-                if any(other.name == wanted.name for other in others):
-                    self._awaited.add(wanted.name)
+                if any(other.name == network.name for other in others):
+                    self._conflicting_names.add(network.name)
                     continue
-                if any(_overlap(wanted, other) for other in others):
-                    return "invalid pool request: " * rules.invalid_pool_request + POOL_OVERLAPS
-                self._copies[wanted.network_id] = _Copy(wanted)
-                self._observe(wanted, "create")
-            self._copies[wanted.network_id].tasks.add(task.id)
+                if any(_subnets_overlap(network, other) for other in others):
+                    prefix = "invalid pool request: " if rules.invalid_pool_request else ""
+                    return prefix + POOL_OVERLAPS
+                self._copies[network.network_id] = _NetworkCopy(network)
+                self._trace_network_action(network, "create")
+            self._copies[network.network_id].tasks.add(task.id)
         return ""
 
-    def has_all(self, task: Task) -> bool:
-        """True if the engine has every network of the task."""
-        return all(wanted.network_id in self._copies for wanted in _copied(task))
+    def has_all_networks(self, task: Task) -> bool:
+        """Return True if all of the task's swarm networks exist on the local engine."""
+        return all(network.network_id in self._copies for network in _list_swarm_networks(task))
 
-    def take_freed_name(self) -> bool:
-        """True if a copy that was in the way has been deleted since the last call."""
+    def pop_name_freed_flag(self) -> bool:
+        """Return True if a network with a conflicting name was deleted since the last call."""
         has_freed, self._has_freed_name = self._has_freed_name, False
         return has_freed
 
     def release(self, task: Task) -> None:
-        """Delete the copies that only this ended task has used."""
-        for wanted in task.networks:
-            if (copy := self._copies.get(wanted.network_id)) is not None:
+        """Release a terminated task's networks, and delete the copies that no other task uses."""
+        for network in task.networks:
+            if (copy := self._copies.get(network.network_id)) is not None:
                 copy.tasks.discard(task.id)
                 if not copy.tasks:
-                    self._delete(wanted.network_id)
+                    self._delete_copy(network.network_id)
 
     def detach(self, ids: Iterable[str], running: Collection[str]) -> None:
-        """Delete copies of networks that the node was taken off.
+        """Delete the local instances of swarm networks from which this node was detached.
 
         A copy stays if one of the `running` tasks uses it.
         """
         for id in ids:
             if id in self._copies and self._copies[id].tasks.isdisjoint(running):
-                self._delete(id)
+                self._delete_copy(id)
 
-    def _delete(self, id: str) -> None:
+    def _delete_copy(self, id: str) -> None:
         network = self._copies.pop(id).attachment
-        self._observe(network, "destroy")
-        if network.name in self._awaited:
-            self._awaited.remove(network.name)
+        self._trace_network_action(network, "destroy")
+        if network.name in self._conflicting_names:
+            self._conflicting_names.remove(network.name)
             self._has_freed_name = True
 
-    def _observe(self, network: Attachment, action: str) -> None:
+    def _trace_network_action(self, network: Attachment, action: str) -> None:
         self._out.observe(
             "engine.network", network=network.name, id=network.network_id, action=action
         )
 
 
-def _copied(task: Task) -> list[Attachment]:
+def _list_swarm_networks(task: Task) -> list[Attachment]:
     return [network for network in task.networks if network.name not in _PREDEFINED]
 
 
-def _overlap(first: Attachment, second: Attachment) -> bool:
+def _subnets_overlap(first: Attachment, second: Attachment) -> bool:
     return any(
         own is not None and other is not None and own.overlaps(other)
         for own in map(parse_subnet, first.addresses)

@@ -1,25 +1,25 @@
-"""An agent's session with the dispatcher, through one manager at a time, and its reports.
+"""An agent's session with the managers' dispatcher, and the reporting of task statuses.
 
-         ┌────────────────── back-off over ───────────────┐
+         ┌───────────────── backoff expires ──────────────┐
          ▼                                                │
     OPENING ──SessionMessage──▶ OPEN (heartbeats) ──▶ WAITING
-     └────────refused, 5 s without answer, stream broken──▲
+     └────────refused, timeout (5 s), stream broken───────▲
 
-Any error ends the whole session, and the next one may use another manager. The back-off limit
+Any error ends the whole session, and the next one may use another manager. The backoff limit
 starts at 0 and grows with every failure to 100 ms + 2 × itself (at most 8 s); the delay is drawn
 uniformly below it. A successful registration resets it. A node that is a manager itself uses its
 own manager, which forwards everything to the leader.
 
 Invariants:
-    I1. There is one timer. Depending on the phase it ends the back-off, limits the opening,
-        triggers the next heartbeat or limits the wait for its answer.
+    I1. There is one timer. Depending on the phase it ends the backoff, times out the registration,
+        triggers the next heartbeat or times out the heartbeat's response.
     I2. The owner gets assignments without a gap. After a gap the stream is opened again, and
         nothing is passed on until the complete set has arrived.
     I3. Messages from another manager or of another session are ignored.
 
 Source: swarmkit agent/session.go, agent/agent.go (run), connectionbroker/broker.go. After a gap,
 swarmkit keeps a stale `AppliesTo` (a known quirk); here it is cleared.
-Not here: the effect of messages on tasks (`worker.py`).
+Assignments are applied to tasks in `worker.py`.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ from simswarm.swarm.wire.dispatcher import UpdateTaskStatus, VolumesReleased
 from simswarm.swarm.wire.logs import Subscription, Unsubscribe
 
 OBSERVATION_WEIGHT = 10
-"""Weight of a new manager, and (negative) of a failed session."""
+"""The weight sample recorded for a new manager; a failed session records the negated value."""
 WEIGHT_LIMIT = 256
 _THOUSANDTHS = 1000
 
 
 class Remotes:
-    """The managers that this node knows, with weights that rise on success and fall on failure.
+    """The managers that an agent can connect to, weighted by past successes and failures.
 
     Every known manager has a weight in [-256, 256]; an observation of weight w moves it halfway
     towards w, rounded up. Managers are chosen in proportion to their weights; weights of zero or
@@ -73,21 +73,22 @@ class Remotes:
     def observe(self, manager: Address, weight: int) -> None:
         """Add a manager or update its weight after a success or failure."""
         weight = max(-WEIGHT_LIMIT, min(WEIGHT_LIMIT, weight))
-        self._weights[manager] = -(-(weight + self._weights.get(manager, 0)) // 2)
+        total = weight + self._weights.get(manager, 0)
+        self._weights[manager] = (total + 1) // 2  # the mean, rounded up
 
     def observe_if_known(self, manager: Address, weight: int) -> None:
-        """Update a manager's weight, unless it was forgotten."""
+        """Update a manager's weight, unless the manager has been removed from the list."""
         if manager in self._weights:
             self.observe(manager, weight)
 
     def keep_only(self, managers: Sequence[Address]) -> None:
-        """Forget all managers that aren't listed."""
+        """Remove all managers that aren't in `managers`."""
         for manager in tuple(self._weights):
             if manager not in managers:
                 del self._weights[manager]
 
     def select(self) -> Address | None:
-        """Choose a manager; None if none is known."""
+        """Choose a random manager by weight, or return None if no manager is known."""
         shares = [max(0, weight) * _THOUSANDTHS + 1 for weight in self._weights.values()]
         if not shares:
             return None
@@ -96,39 +97,39 @@ class Remotes:
             if draw < share:
                 return manager
             draw -= share
-        raise AssertionError("the draw is below the sum of all shares")
+        raise AssertionError("the weighted random choice must select a manager")
 
 
 SESSION_TIMER = TimerKey("agent", 0, "session")
 _SESSION_CHANNELS = (Channel.HEARTBEAT, Channel.CONTROL)
-"""The session ends if one of these streams breaks."""
+"""The streams that make up a dispatcher session; the session ends if any of them breaks."""
 
 
 class Phase(Enum):
-    """The state of the session."""
+    """The connection state of an agent's session with a manager."""
 
     WAITING = 1
     OPENING = 2
     OPEN = 3
 
 
-class SessionOwner(Protocol):
-    """Callbacks of a session to its agent."""
+class SessionListener(Protocol):
+    """The callback interface through which a dispatcher session notifies its agent."""
 
     def on_registered(self) -> None:
         """Called when a session has opened; `on_session_message` follows with the first message."""
 
     def on_session_message(self, message: dispatcher.SessionMessage) -> None:
-        """Called with the node object and the managers, first and whenever they change."""
+        """Called with the node object and manager list when a session opens and on each change."""
 
     def on_assignments(self, message: dispatcher.Assignments) -> None:
-        """Called with the complete set of assignments, or with changes to it."""
+        """Called when the node's assignments arrive, either as a complete set or incrementally."""
 
     def on_status_accepted(self, request: int) -> None:
         """Called when a status report was accepted, or its task is unknown to the managers."""
 
     def on_subscription(self, message: Subscription | Unsubscribe) -> None:
-        """Called when logs are requested or no longer needed."""
+        """Called when a manager opens or closes a subscription to this node's container logs."""
 
     def on_session_lost(self) -> None:
         """Called when the session has ended."""
@@ -138,7 +139,7 @@ class SessionOwner(Protocol):
 class Session:
     """The agent's connection to the dispatcher."""
 
-    _owner: SessionOwner
+    _owner: SessionListener
     _out: Outbox
     _entropy: Entropy
     _remotes: Remotes
@@ -147,16 +148,17 @@ class Session:
     _local: Address | None = None
     """The address of this node's own manager, if it has one."""
     _next_times_out: bool = False
-    """The next session is requested from a manager that has stopped and won't answer."""
+    """True if the next session request goes to a stopped local manager, and will time out."""
     _backoff: Duration = 0
     _awaits_heartbeat_reply: bool = False
-    """The last heartbeat has no answer yet."""
+    """True while the last heartbeat is unacknowledged."""
     _heartbeat_frame: bytes = b""
     """The encoded heartbeat, which is the same throughout a session."""
     _results_in: str = ""
-    """The version of the last assignments received; the next changes must apply to it."""
+    """The version of the last assignment message; the next incremental update must build on it."""
     _awaits_complete_set: bool = False
-    """Changes are ignored until the complete set of assignments arrives."""
+    """True until the complete assignment set arrives; incremental updates are ignored until then.
+    """
     phase: Phase = Phase.WAITING
     target: Address = ""
     """The manager of the current or last session."""
@@ -164,48 +166,48 @@ class Session:
     """The id of the current or last session; the agent offers it when it reconnects."""
 
     def start(self) -> None:
-        """Open the first session at once."""
-        self._open()
+        """Open the first session with a manager, without a backoff delay."""
+        self._open_session()
 
     def restart(self, description: NodeDescription) -> None:
-        """Register again with a new description; this doesn't count as a failure."""
+        """Reopen the session with a new node description, without counting a connection failure."""
         self._description = description
         if self.phase is not Phase.WAITING:
-            self._end()
-            self._wait()
+            self._end_session()
+            self._schedule_reconnect()
 
     def use_manager(self, local: Address | None) -> None:
-        """Use the node's own manager from the next session on; None: it has stopped.
+        """Set the local manager to use for future sessions; None means that it has stopped.
 
-        If it stops, its session ends and the next attempt times out: a real agent asks the
-        stopping manager for one more session (recorded on Docker 20.10.24).
+        If the local manager stops, its session ends and the next attempt times out: a real agent
+        asks the stopping manager for one more session (recorded on Docker 20.10.24).
         Source: swarmkit connectionbroker/broker.go (SetLocalConn), node/node.go (runManager).
         """
-        own, self._local = self._local, local
-        is_over = local is None and own is not None and self.target == own
-        self._next_times_out = is_over and self.phase is not Phase.OPENING
+        previous, self._local = self._local, local
+        target_has_stopped = local is None and previous is not None and self.target == previous
+        self._next_times_out = target_has_stopped and self.phase is not Phase.OPENING
         if self._next_times_out:
             self.close("connection lost")
 
     def stop(self) -> None:
-        """End the session and open no new one."""
-        self._end("the node leaves")
+        """End the session without reconnecting."""
+        self._end_session("the node leaves")
         self._out.cancel_timer(SESSION_TIMER)
 
     def close(self, reason: str) -> None:
-        """End the session after a failure, and open another one after the back-off."""
+        """End the session after a failure, and open another one after the backoff."""
         if self.phase is Phase.WAITING:
             return
         if self.target != self._local:
             self._remotes.observe_if_known(self.target, -OBSERVATION_WEIGHT)
-        self._end(reason)
+        self._end_session(reason)
         self._backoff = min(SESSION_BACKOFF_INITIAL + 2 * self._backoff, SESSION_BACKOFF_MAX)
-        self._wait()
+        self._schedule_reconnect()
 
     def on_timer(self) -> None:
         """Handle the session's timer; its meaning depends on the phase (I1)."""
         if self.phase is Phase.WAITING:
-            self._open()
+            self._open_session()
         elif self.phase is Phase.OPENING:
             self.close("session initiation timed out")
         elif self._awaits_heartbeat_reply:
@@ -213,7 +215,7 @@ class Session:
         else:
             self._send_heartbeat()
 
-    def peer_lost(self, peer: Address, channel: Channel) -> None:
+    def on_peer_lost(self, peer: Address, channel: Channel) -> None:
         """End the session if a broken stream belongs to it."""
         if peer == self.target and channel in _SESSION_CHANNELS:
             self.close("connection lost")
@@ -223,34 +225,34 @@ class Session:
             return
         # The most frequent messages first, and without `match`, which is slow for these classes.
         if type(message) is dispatcher.HeartbeatReply:
-            if self._is_current(message.session_id) and self._awaits_heartbeat_reply:
+            if self._is_current_session(message.session_id) and self._awaits_heartbeat_reply:
                 self._awaits_heartbeat_reply = False
                 self._out.set_timer(SESSION_TIMER, max(0, message.period))
         elif type(message) is dispatcher.TaskStatusAccepted:
-            if self._is_current(message.session_id):
+            if self._is_current_session(message.session_id):
                 self._owner.on_status_accepted(message.request)
         else:
-            self._on_other(message)
+            self._dispatch_infrequent_message(message)
 
-    def _on_other(self, message: dispatcher.ToAgent) -> None:
+    def _dispatch_infrequent_message(self, message: dispatcher.ToAgent) -> None:
         match message:
             case dispatcher.Assignments():
-                if self._is_current(message.session_id):
+                if self._is_current_session(message.session_id):
                     self._on_assignments(message)
             case dispatcher.SessionMessage():
                 self._on_session_message(message)
             case dispatcher.SessionRefused():
                 self._on_refused(message)
             case Subscription() | Unsubscribe():
-                if self._is_current(message.session_id):
+                if self._is_current_session(message.session_id):
                     self._owner.on_subscription(message)
 
-    # ── parts ────────────────────────────────────────────────────────────────────────────────
+    # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
-    def _is_current(self, session_id: str) -> bool:
+    def _is_current_session(self, session_id: str) -> bool:
         return self.phase is Phase.OPEN and session_id == self.id
 
-    def _open(self) -> None:
+    def _open_session(self) -> None:
         if self._next_times_out:
             self._next_times_out = False
             self.phase = Phase.OPENING
@@ -266,12 +268,12 @@ class Session:
         self._out.send(target, message, Channel.CONTROL)
         self._out.set_timer(SESSION_TIMER, DISPATCHER_RPC_TIMEOUT)
 
-    def _wait(self) -> None:
+    def _schedule_reconnect(self) -> None:
         self.phase = Phase.WAITING
         delay = self._entropy.integer(0, self._backoff - 1) if self._backoff else 0
         self._out.set_timer(SESSION_TIMER, delay)
 
-    def _end(self, reason: str = "") -> None:
+    def _end_session(self, reason: str = "") -> None:
         was_open = self.phase is Phase.OPEN
         self.phase = Phase.WAITING
         if was_open:
@@ -286,14 +288,14 @@ class Session:
             self._heartbeat_frame = codec.encode(dispatcher.Heartbeat(self._node_id, self.id))
             self._out.observe("agent.session", manager=self.target, to="open", message="")
             self._send_heartbeat()
-            self._open_assignments()
+            self._open_assignment_stream()
             self._owner.on_registered()
         elif message.session_id != self.id:
             return
         self._owner.on_session_message(message)
 
     def _on_refused(self, message: dispatcher.SessionRefused) -> None:
-        # A refusal without a session id comes from a manager that doesn't lead.
+        # A refusal without a session id comes from a manager that isn't the leader.
         if message.session_id not in ("", self.id):
             return
         if message.request and message.code == "not found":
@@ -306,7 +308,7 @@ class Session:
             if self._awaits_complete_set:
                 return
             if message.applies_to != self._results_in:
-                self._open_assignments()
+                self._open_assignment_stream()
                 return
         self._awaits_complete_set = False
         self._results_in = message.results_in
@@ -317,7 +319,7 @@ class Session:
         self._out.send_frame(self.target, self._heartbeat_frame, Channel.HEARTBEAT)
         self._out.set_timer(SESSION_TIMER, DISPATCHER_RPC_TIMEOUT)
 
-    def _open_assignments(self) -> None:
+    def _open_assignment_stream(self) -> None:
         self._awaits_complete_set = True
         self._results_in = ""
         message = dispatcher.OpenAssignments(self._node_id, self.id)
@@ -331,12 +333,12 @@ REPORT_TIMER = TimerKey("agent", 0, "report")
 class Reporter:
     """Reports the latest status of each task to the managers, until it is acknowledged.
 
-    Statuses wait in a map, one per task; one report is under way at a time. If the session ends,
+    Statuses wait in a map, one per task; one report is in flight at a time. If the session ends,
     the report is sent again, unless a newer status is waiting. Released cluster volumes are
     reported once; the managers ask for them again in the next session.
 
     Invariants:
-        I1. The reported states of a task never go back.
+        I1. The reported states of a task never decrease.
         I2. A task's last status is reported eventually, if a session lasts long enough.
         I3. A report is sent only when the status is durable on this node.
 
@@ -349,10 +351,10 @@ class Reporter:
     _sent: tuple[str, TaskStatus] | None = None
     _request: int = 0
     _released: dict[str, None] = field(default_factory=dict)
-    """Released cluster volumes."""
+    """The ids of unmounted cluster volumes to report to the managers."""
 
     def put(self, task_id: str, status: TaskStatus) -> None:
-        """Queue a status, unless a later state is waiting already."""
+        """Queue a task's status for reporting, unless a more advanced state is already queued."""
         waiting = self._waiting.get(task_id)
         if waiting is None or waiting.state <= status.state:
             self._waiting[task_id] = status
@@ -364,12 +366,12 @@ class Reporter:
             self._sent = None
             self._out.cancel_timer(REPORT_TIMER)
 
-    def put_released(self, volume_id: str) -> None:
+    def queue_volume_release(self, volume_id: str) -> None:
         """Queue the report that a cluster volume was released."""
         self._released[volume_id] = None
 
-    def send_next(self, session: Session, after: Token) -> None:
-        """Send the next report if none is under way; it waits until `after` is durable."""
+    def send_next_report(self, session: Session, after: Token) -> None:
+        """Send the next report unless one is in flight, once the write `after` is durable."""
         if session.phase is not Phase.OPEN:
             return
         if self._released:
@@ -386,14 +388,14 @@ class Reporter:
         self._out.send(session.target, report, Channel.CONTROL, after)
         self._out.set_timer(REPORT_TIMER, DISPATCHER_RPC_TIMEOUT)
 
-    def accepted(self, request: int) -> None:
-        """Handle the acknowledgement of the report under way."""
+    def on_accepted(self, request: int) -> None:
+        """Handle the acknowledgement of the in-flight report."""
         if self._sent is not None and request == self._request:
             self._sent = None
             self._out.cancel_timer(REPORT_TIMER)
 
-    def session_lost(self) -> None:
-        """Queue the report under way again, unless a newer status is waiting."""
+    def on_session_lost(self) -> None:
+        """Requeue the in-flight report, unless a newer status is waiting."""
         if self._sent is not None:
             task_id, status = self._sent
             self._sent = None
@@ -401,8 +403,10 @@ class Reporter:
             self._out.cancel_timer(REPORT_TIMER)
 
     def check_invariants(self) -> None:
-        """Assert that the report under way is not newer than the waiting status."""
+        """Assert that the in-flight report is not newer than the queued status of its task."""
         if self._sent is not None:
             task_id, status = self._sent
             waiting = self._waiting.get(task_id)
-            assert waiting is None or waiting.state >= status.state, "a report was overtaken"
+            assert waiting is None or waiting.state >= status.state, (
+                "the queued task status is older than the status in flight"
+            )

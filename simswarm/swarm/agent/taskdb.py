@@ -25,24 +25,24 @@ from simswarm.swarm.model.objects import Task, TaskStatus
 DATABASE_OWNER = "tasks"
 TASKS_FILE = "tasks"
 _OBSOLETE_RECORDS_ALLOWED = 256
-"""Number of records beyond three per task after which the file is replaced."""
+"""The compaction threshold: the file may hold three records per task plus this many."""
 
 
 class TaskAssigned(Value, frozen=True, tag=1):
-    """A task was assigned or updated; with its status at that time."""
+    """A record that a task was assigned or updated, including its status at that time."""
 
     task: Task
 
 
 class StatusChanged(Value, frozen=True, tag=2):
-    """A task's status has changed."""
+    """A task database record stating that a task's status has changed."""
 
     task_id: str
     status: TaskStatus
 
 
 class TaskDropped(Value, frozen=True, tag=3):
-    """A task is no longer assigned to the node."""
+    """A task database record stating that a task is no longer assigned to the node."""
 
     task_id: str
 
@@ -57,7 +57,7 @@ class TaskDatabase:
     """The node's tasks, in memory and on disk."""
 
     def __init__(self, out: Outbox, content: bytes) -> None:
-        """Read the tasks from the file's content.
+        """Load the tasks from the content of the database file.
 
         Raises:
             StorageCorrupt: the file is damaged in a way that no crash explains.
@@ -69,10 +69,10 @@ class TaskDatabase:
         """The newest write that may not be durable yet; 0 if there is none."""
         self._pending: dict[tuple[str, str], DatabaseRecord] = {}
         """The records of this step, by kind and task; a later record replaces an earlier one."""
-        self._recorded = 0
+        self._record_count = 0
         """Number of records in the file."""
         for payload in recover(content, TASKS_FILE).records:
-            self._replay(payload)
+            self._replay_record(payload)
 
     def put(self, task: Task) -> None:
         """Record a task with its status."""
@@ -82,7 +82,7 @@ class TaskDatabase:
         self._pending["task", task.id] = TaskAssigned(task)
 
     def put_status(self, task_id: str, status: TaskStatus) -> bool:
-        """Record a status; False if the task isn't assigned to this node (any more)."""
+        """Record a task's status; return False if the task isn't assigned to this node."""
         task = self.tasks.get(task_id)
         if task is None:
             return False
@@ -98,31 +98,31 @@ class TaskDatabase:
             self._pending["drop", task_id] = TaskDropped(task_id)
 
     def flush(self) -> None:
-        """Write the records of this step."""
+        """Write the pending records, and compact the file if most of it is obsolete."""
         if not self._pending:
             return
-        self._recorded += len(self._pending)
-        if self._recorded > 3 * len(self.tasks) + _OBSOLETE_RECORDS_ALLOWED:
+        self._record_count += len(self._pending)
+        if self._record_count > 3 * len(self.tasks) + _OBSOLETE_RECORDS_ALLOWED:
             mode = WriteMode.REPLACE
             records = tuple(_encode(TaskAssigned(task)) for task in self.tasks.values())
-            self._recorded = len(records)
+            self._record_count = len(records)
         else:
             mode = WriteMode.APPEND
             records = tuple(map(_encode, self._pending.values()))
         self._pending.clear()
         self.token = self._out.write(TASKS_FILE, mode, records, DATABASE_OWNER)
 
-    def written(self, token: Token) -> None:
+    def on_written(self, token: Token) -> None:
         """Note that a write is durable. Writes to one file become durable in order."""
         if token == self.token:
             self.token = 0
 
-    def _replay(self, payload: bytes) -> None:
+    def _replay_record(self, payload: bytes) -> None:
         try:
             record = _decoder.decode(payload)
         except (msgspec.DecodeError, ValueError) as error:
             raise StorageCorrupt(f"{TASKS_FILE}: record of an unknown kind: {error}") from None
-        self._recorded += 1
+        self._record_count += 1
         match record:
             case TaskAssigned(task):
                 self.tasks[task.id] = task

@@ -1,9 +1,9 @@
-"""Runs the tasks of one node: matches assigned tasks, recorded tasks and the engine's containers.
+"""The worker, which reconciles a node's assigned tasks with its task database and containers.
 
 After a restart the worker first lists the engine's containers; assignments wait until then. Then
 every recorded task continues from its last status, with its container if there still is one. A
 complete set from the managers replaces the node's tasks, later changes update them. Once the node
-has recorded a status for a task, it never takes the managers' version of it.
+has recorded a status for a task, it ignores the status that the managers send for that task.
 
 Invariants:
     I1. Every task in the database has a task manager, once the list of containers has arrived.
@@ -20,22 +20,27 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from simswarm.swarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes, data_fields
+from simswarm.swarm.agent.container import (
+    VOLUME_OWNER,
+    NodeDependencies,
+    NodeVolumes,
+    build_data_trace_fields,
+)
 from simswarm.swarm.agent.network_copies import NetworkCopies
 from simswarm.swarm.agent.session import Reporter
 from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.agent.taskdb import TaskDatabase
 from simswarm.swarm.base.effects import Outbox, TimerKey
 from simswarm.swarm.base.engine import (
-    ContainerAwaitsHealth,
     ContainerDied,
+    ContainerEventPayload,
     ContainerFile,
+    ContainerHealthPending,
     ContainerInfo,
     ContainerUnhealthy,
     CreateContainer,
     Done,
     EngineCommand,
-    EngineOccurrence,
     ListContainers,
     Outcome,
     RemoveContainer,
@@ -47,10 +52,10 @@ from simswarm.swarm.model.objects import (
     NodeDescription,
     Task,
     TaskState,
+    are_tasks_equivalent,
     is_terminal,
-    tasks_equal_stable,
 )
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
 
 LIST_TIMER = TimerKey("agent", 0, "list")
@@ -59,7 +64,7 @@ TASK_OWNER = "task"
 
 @dataclass(slots=True, eq=False, repr=False)
 class Worker:
-    """The tasks of one node."""
+    """Runs the tasks that are assigned to one node, each with its own `TaskManager`."""
 
     _out: Outbox
     _database: TaskDatabase
@@ -71,17 +76,17 @@ class Worker:
     on_status: Callable[[Task], None] | None = None
     """Optional callback for every new status."""
     _managers: dict[str, TaskManager] = field(default_factory=dict)
-    """By task id: tasks that are or were assigned to the node."""
+    """The task managers of current and former assignments, keyed by task id."""
     _removing: dict[str, TaskManager] = field(default_factory=dict)
-    """By task id: tasks that are being removed."""
+    """The task managers of tasks that are being removed, keyed by task id."""
     _reassigned: dict[str, Task] = field(default_factory=dict)
-    """Tasks that were assigned again while their predecessors were being removed."""
+    """Tasks that were assigned to this node again while they were still being removed."""
     _commands: dict[int, TaskManager] = field(default_factory=dict)
     _list_command: int = 0
-    """Id of the list command; 0 between attempts; -1 once the list has arrived."""
+    """The id of the command that lists containers; 0 between attempts, -1 after it succeeded."""
     _early_assignments: list[Assignments] = field(default_factory=list)
-    """Assignments that arrived before the list."""
-    _found_containers: dict[str, ContainerInfo] = field(default_factory=dict)
+    """Assignments that arrived before the engine returned its list of containers."""
+    _unclaimed_containers: dict[str, ContainerInfo] = field(default_factory=dict)
     """Containers from before the restart that belong to no task yet, by task id."""
 
     def __post_init__(self) -> None:
@@ -91,19 +96,19 @@ class Worker:
 
     @property
     def is_idle(self) -> bool:
-        """True if there is no task, not even one that is being removed."""
+        """True if the worker has no tasks, including tasks that are still being removed."""
         return self._list_command < 0 and not (self._managers or self._removing or self._reassigned)
 
     def task(self, id: str) -> Task | None:
-        """Return a task of this node that hasn't ended."""
+        """Return the task with this id, or None if it has no active task manager."""
         manager = self._managers.get(id)
         return None if manager is None else manager.task
 
     def running_tasks(self) -> Iterator[tuple[Task, bool]]:
-        """Yield the tasks whose containers run, and whether they take requests."""
+        """Yield each running task, with a flag that is True if it accepts requests."""
         for manager in (*self._managers.values(), *self._removing.values()):
             if manager.is_running:
-                yield manager.task, manager.takes_requests
+                yield manager.task, manager.accepts_requests
 
     def starting_tasks(self) -> Iterator[Task]:
         """Yield the tasks whose containers are being started, or whose start was interrupted."""
@@ -114,53 +119,53 @@ class Worker:
     # ── called by the agent ──────────────────────────────────────────────────────────────────
 
     def start(self) -> None:
-        """List the engine's containers."""
+        """Start the worker by requesting the list of existing containers from the engine."""
         self._list_command = self._out.run_engine(ListContainers(), TASK_OWNER)
 
-    def report_all(self) -> None:
+    def report_all_statuses(self) -> None:
         """Report the status of every task."""
         for task in self._database.tasks.values():
             self._reporter.put(task.id, task.status)
 
     def assign(self, message: Assignments) -> None:
-        """Take the complete set of assignments, or changes to it."""
-        if self._list_command >= 0:
+        """Apply a complete or incremental assignment message."""
+        if self._list_command >= 0:  # The list of containers hasn't arrived yet.
             self._early_assignments.append(message)
             return
         assigned = [change.task for change in message.changes if isinstance(change, AssignTask)]
         self.dependencies.apply(message, assigned)
-        self.volumes.take(message.changes)
+        self.volumes.apply_changes(message.changes)
         for task in assigned:
-            self._put(task)
+            self._add_or_update_task(task)
         if message.kind is AssignmentsKind.COMPLETE:
-            wanted = {task.id: True for task in assigned}
+            assigned_ids = {task.id for task in assigned}
             for task_id in tuple(self._managers):
-                if task_id not in wanted:
-                    self._drop(task_id)
+                if task_id not in assigned_ids:
+                    self._drop_task(task_id)
             for task_id in tuple(self._reassigned):
-                if task_id not in wanted:
-                    self._drop(task_id)
+                if task_id not in assigned_ids:
+                    self._drop_task(task_id)
             self._remove_unknown_containers()
         else:
             for change in message.changes:
                 if isinstance(change, RemoveTask):
-                    self._drop(change.task_id)
+                    self._drop_task(change.task_id)
 
     def leave(self) -> None:
-        """Remove every task at once, without waiting for other nodes."""
+        """Remove all tasks immediately, without the delay for gossip convergence."""
         for task_id in tuple(self._managers):
-            self._drop(task_id, at_once=True)
+            self._drop_task(task_id, at_once=True)
         self.assign(Assignments("", AssignmentsKind.COMPLETE, "", "", ()))
 
     def on_result(self, id: int, outcome: Outcome) -> None:
         if id == self._list_command:
-            self._on_list(outcome)
+            self._on_container_list(outcome)
             return
         manager = self._commands.pop(id, None)
         if manager is not None:
             manager.on_outcome(outcome)
 
-    def on_event(self, occurrence: EngineOccurrence) -> None:
+    def on_event(self, occurrence: ContainerEventPayload) -> None:
         manager = self._managers.get(occurrence.task) or self._removing.get(occurrence.task)
         if manager is None or not manager.owns(occurrence.container):
             return
@@ -169,8 +174,8 @@ class Worker:
                 manager.on_died(code, error)
             case ContainerUnhealthy():
                 manager.on_unhealthy()
-            case ContainerAwaitsHealth(pid=pid):
-                manager.on_awaits_health(pid)
+            case ContainerHealthPending(pid=pid):
+                manager.on_health_check_pending(pid)
 
     def on_timer(self, key: TimerKey) -> None:
         """Request the list of containers again, or continue a task after a pause."""
@@ -191,19 +196,19 @@ class Worker:
                 manager.advance()
 
     def on_detached(self, networks: Iterable[str]) -> None:
-        """Delete the unused copies of networks that the managers have taken this node off."""
+        """Delete the unused local copies of networks from which this node was detached."""
         running = {task.id for task, _ in self.running_tasks()}
         self._networks.detach(networks, running | {task.id for task in self.starting_tasks()})
 
     def start_waiting_tasks(self) -> None:
-        """Continue the tasks that have waited for the name of a network."""
-        while self._networks.take_freed_name():
+        """Resume the tasks that were blocked by a name conflict with a stale local network."""
+        while self._networks.pop_name_freed_flag():
             for manager in tuple(self._managers.values()):
                 if manager.task.status.state == TaskState.STARTING:
                     manager.advance()
 
     def on_volume_released(self, id: str) -> None:
-        self._reporter.put_released(id)
+        self._reporter.queue_volume_release(id)
 
     # ── called by task managers ──────────────────────────────────────────────────────────────
 
@@ -217,12 +222,14 @@ class Worker:
                 self.on_status(task)
 
     def timestamp(self) -> int:
-        """Return the current time for a status."""
+        """Return the current time, to be used as the timestamp of a task status."""
         return self._out.now.wall
 
     def run(self, manager: TaskManager, command: EngineCommand) -> int:
         """Run an engine command for a task manager."""
-        if isinstance(command, CreateContainer) and (data := data_fields(manager.task, self.node)):
+        if isinstance(command, CreateContainer) and (
+            data := build_data_trace_fields(manager.task, self.node)
+        ):
             self._out.observe("task.data", **data)
         id = self._out.run_engine(command, TASK_OWNER)
         self._commands[id] = manager
@@ -236,16 +243,16 @@ class Worker:
         return self.dependencies.files(task, self.node)
 
     def has_volumes(self, task: Task) -> bool:
-        return self.volumes.has(task)
+        return self.volumes.are_mounted(task)
 
-    def on_unbound(self, task: Task) -> None:
+    def on_running_without_service_binding(self, task: Task) -> None:
         self._out.observe("task.unbound", task=task.id, service=task.service_name, slot=task.slot)
 
     def create_networks(self, task: Task) -> str:
-        return self._networks.create(task, rules_of(self.node.engine_version))
+        return self._networks.create(task, get_version_rules(self.node.engine_version))
 
     def has_networks(self, task: Task) -> bool:
-        return self._networks.has_all(task)
+        return self._networks.has_all_networks(task)
 
     def set_timer(self, manager: TaskManager, delay: Duration) -> None:
         self._out.set_timer(TimerKey(TASK_OWNER, 0, manager.task.id), delay)
@@ -260,48 +267,48 @@ class Worker:
         self._networks.release(manager.task)
         returning = self._reassigned.pop(task_id, None)
         if returning is not None:
-            self._begin(returning, None)
+            self._start_task_manager(returning, None)
 
-    # ── parts ────────────────────────────────────────────────────────────────────────────────
+    # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
-    def _on_list(self, outcome: Outcome) -> None:
+    def _on_container_list(self, outcome: Outcome) -> None:
         if not isinstance(outcome, Done):
             self._list_command = 0
             self._out.set_timer(LIST_TIMER, TASK_RETRY_DELAY)
             return
         self._list_command = -1
         for info in outcome.containers:
-            known = self._found_containers.get(info.task)
+            known = self._unclaimed_containers.get(info.task)
             if known is None or (info.running and not known.running):
-                self._found_containers[info.task] = info
+                self._unclaimed_containers[info.task] = info
         for task in tuple(self._database.tasks.values()):
-            self._begin(task, self._found_containers.pop(task.id, None))
+            self._start_task_manager(task, self._unclaimed_containers.pop(task.id, None))
         early, self._early_assignments = self._early_assignments, []
         for message in early:
             self.assign(message)
 
-    def _put(self, task: Task) -> None:
+    def _add_or_update_task(self, task: Task) -> None:
         known = self._database.tasks.get(task.id)
         if known is not None:
             task = replace(task, status=known.status)
-        if known is None or not tasks_equal_stable(known, task):
+        if known is None or not are_tasks_equivalent(known, task):
             self._database.put(task)
         if task.id in self._managers:
             self._managers[task.id].update(task)
         elif task.id in self._removing:
             self._reassigned[task.id] = task
         else:
-            self._begin(task, self._found_containers.pop(task.id, None))
+            self._start_task_manager(task, self._unclaimed_containers.pop(task.id, None))
 
-    def _begin(self, task: Task, found: ContainerInfo | None) -> None:
+    def _start_task_manager(self, task: Task, container: ContainerInfo | None) -> None:
         manager = TaskManager(self, task)
         self._managers[task.id] = manager
-        if found is not None and found.running and not is_terminal(task.status.state):
+        if container is not None and container.running and not is_terminal(task.status.state):
             self.create_networks(task)
-        manager.adopt(found)
+        manager.adopt(container)
         manager.advance()
 
-    def _drop(self, task_id: str, *, at_once: bool = False) -> None:
+    def _drop_task(self, task_id: str, *, at_once: bool = False) -> None:
         self._database.drop(task_id)
         self._reporter.forget(task_id)
         self.volumes.forget(task_id)
@@ -312,21 +319,25 @@ class Worker:
             manager.remove(at_once=at_once)
 
     def _remove_unknown_containers(self) -> None:
-        """Remove containers that belong to no task; the results don't matter."""
-        found, self._found_containers = self._found_containers, {}
-        for info in found.values():
+        """Remove containers that belong to no task, and ignore the results of the removal."""
+        unclaimed, self._unclaimed_containers = self._unclaimed_containers, {}
+        for info in unclaimed.values():
             self._out.run_engine(RemoveContainer(info.container, info.task), TASK_OWNER)
 
     def check_invariants(self) -> None:
         for task_id, manager in self._managers.items():
             manager.check_invariants()
-            assert task_id in self._database.tasks, "a task is missing in the database"
+            assert task_id in self._database.tasks, (
+                "a managed task is missing from the task database"
+            )
             recorded = self._database.tasks[task_id].status
-            assert recorded == manager.task.status, "a status is not recorded"
+            assert recorded == manager.task.status, (
+                "a task's status differs from its status in the task database"
+            )
         for manager in self._removing.values():
             manager.check_invariants()
         if self._list_command < 0:
             for task_id in self._database.tasks:
                 assert task_id in self._managers or task_id in self._reassigned, (
-                    "a task without a task manager"
+                    "a task in the database has no task manager"
                 )

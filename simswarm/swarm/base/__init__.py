@@ -1,6 +1,7 @@
-"""Basic types and interfaces that every other package uses. This package imports no other one.
+"""Basic types and interfaces that all other simswarm packages depend on.
 
-Reading order: `values` (immutable records), `time`, `entropy` (random numbers), `ids`, `effects`
-(the inputs and outputs of a node), `engine` (commands to a container engine), `records` (the format
-of files), `errors`, `trace` and `trace_schema` (the format of the trace).
+This package imports no other simswarm package. Suggested reading order: `values` (immutable
+records), `time`, `entropy` (random numbers and IDs), `effects` (the inputs and outputs of a node),
+`engine` (commands to a container engine), `records` (the file format), `errors`, `trace` and
+`trace_schema` (the trace format).
 """

@@ -1,4 +1,4 @@
-"""The inputs that a node reacts to, and the effects that it requests.
+"""The input events that a swarm node handles, and the side effects that it requests.
 
     input ──> Node.step(input, now) ──> [effect, …]
 
@@ -18,7 +18,7 @@ Invariants:
     I6. Timers, writes and engine commands contain the name of the component that requested them,
         and the node passes their results to that component.
 
-Not here: the frames themselves (`wire/codec.py`), engine commands (`base/engine.py`).
+Frames are encoded in `wire/codec.py`, and engine commands are defined in `base/engine.py`.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
-from simswarm.swarm.base.engine import EngineCommand, EngineOccurrence, Outcome
+from simswarm.swarm.base.engine import ContainerEventPayload, EngineCommand, Outcome
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.values import Value
 
 Address: TypeAlias = str
 """The address of a node, which is its name (`m1`). Live runs map it to a socket."""
 Token: TypeAlias = int
-"""The number of a write since the node's last boot. 0 stands for no write."""
+"""The sequence number of a disk write since the node's last boot; 0 means no write."""
 Field: TypeAlias = str | int | float | bool | tuple[str | int | float, ...] | None
 
 STREAM_QUEUE_LIMIT = 4096
@@ -43,7 +43,7 @@ Source: swarmkit manager/state/raft/transport/peer.go."""
 
 
 class Channel(IntEnum):
-    """The channels between two nodes. All but those in `DATAGRAMS` are streams."""
+    """The network channels between two nodes. All except those in `DATAGRAMS` are streams."""
 
     CONSENSUS = 0
     """Raft appends and votes."""
@@ -54,7 +54,7 @@ class Channel(IntEnum):
     BULK = 3
     """Snapshots."""
     DATAGRAM = 4
-    """Raft's messages where it is tested without streams."""
+    """Raft messages, in tests that run Raft over an unreliable transport."""
     CALLS = 5
     """Clients' calls that a manager forwards to the leader. An unreachable peer doesn't break this
     stream; calls that have waited for too long are dropped without notice."""
@@ -79,7 +79,10 @@ class Identity(Value, frozen=True):
 
 
 class TimerKey(NamedTuple):
-    """Identifies a timer: its component, epoch of leadership (0 if it needs none), and name."""
+    """The key of a timer: its owning component, leadership epoch and name.
+
+    The epoch is 0 for timers that don't depend on leadership.
+    """
 
     owner: str
     epoch: int
@@ -90,7 +93,7 @@ class TimerKey(NamedTuple):
 
 
 class Deliver(Value, frozen=True, tag="deliver"):
-    """A frame from a peer."""
+    """An input: a frame received from a peer."""
 
     source: Address
     identity: Identity
@@ -98,19 +101,19 @@ class Deliver(Value, frozen=True, tag="deliver"):
 
 
 class PeerLost(Value, frozen=True, tag="peer-lost"):
-    """The stream to or from a peer broke; its queued messages are lost."""
+    """An input event: the connection to a peer broke, and its queued messages were lost."""
 
     target: Address
     channel: Channel
 
 
 class SendTimedOut(Value, frozen=True, tag="send-timed-out"):
-    """A Raft message got no response in time, because the link is slow. It may still arrive."""
+    """An input event: a Raft message timed out on a slow link, but may still be delivered."""
 
     target: Address
     is_snapshot: bool
     is_persistent: bool
-    """True if the smallest message would time out, too."""
+    """True if the link is so slow that even the smallest message would time out."""
 
 
 class TimerFired(Value, frozen=True, tag="timer"):
@@ -120,31 +123,31 @@ class TimerFired(Value, frozen=True, tag="timer"):
 
 
 class Written(Value, frozen=True, tag="written"):
-    """A write is durable, or failed."""
+    """An input event: a disk write has become durable, or has failed with `error`."""
 
     token: Token
     error: str | None = None
     owner: str = ""
-    """The `owner` of the `Write`."""
+    """The name of the component that requested the write."""
 
 
 class EngineResult(Value, frozen=True, tag="engine-result"):
-    """The outcome of an engine command."""
+    """An input event with the result of a command sent to the container engine."""
 
     id: int
     outcome: Outcome
     owner: str = ""
-    """The `owner` of the `RunEngine`."""
+    """The name of the component that requested the command."""
 
 
 class EngineEvent(Value, frozen=True, tag="engine-event"):
-    """An event of a container that no command caused."""
+    """An asynchronous container event, such as an exit, that is not the result of a command."""
 
-    occurrence: EngineOccurrence
+    occurrence: ContainerEventPayload
 
 
 class Posted(Value, frozen=True, tag="posted"):
-    """The response to a `Post`."""
+    """An input event with the response to an HTTPS request that was sent with `Post`."""
 
     id: int
     body: bytes = b""
@@ -152,11 +155,11 @@ class Posted(Value, frozen=True, tag="posted"):
     status: int = 0
     """The HTTP status; 0 if no request was sent."""
     error: str = ""
-    """The reason if there is no response."""
+    """The error message if no response was received."""
 
 
 class Call(Value, frozen=True, tag="call"):
-    """A client's request: an encoded `wire.control` request."""
+    """An input event: a client's control API request, as an encoded `wire.control` message."""
 
     id: int
     identity: Identity
@@ -164,13 +167,13 @@ class Call(Value, frozen=True, tag="call"):
 
 
 class CallCancelled(Value, frozen=True, tag="call-cancelled"):
-    """The client closed its connection, so it needs no answer."""
+    """An input event: a client closed its connection, so its request needs no response."""
 
     id: int
 
 
 class Shutdown(Value, frozen=True, tag="shutdown"):
-    """The node must shut down cleanly."""
+    """An input event that tells the node to shut down gracefully."""
 
 
 Input = (
@@ -201,7 +204,10 @@ class Send(Value, frozen=True, tag="send"):
 
 
 class Reply(Value, frozen=True, tag="reply"):
-    """Answer a call with an encoded `wire.control` result; `last=False` if more results follow."""
+    """An effect that sends an encoded control API response to a client.
+
+    `last` is False if more responses to the same request will follow.
+    """
 
     call: int
     frame: bytes
@@ -210,7 +216,10 @@ class Reply(Value, frozen=True, tag="reply"):
 
 
 class SetTimer(Value, frozen=True, tag="set-timer"):
-    """Fire a timer when `now.mono` reaches `at`; replaces an earlier deadline of the same timer."""
+    """An effect that sets a timer to fire when the node's monotonic clock reaches `at`.
+
+    It replaces any earlier deadline of the same timer.
+    """
 
     key: TimerKey
     at: Instant
@@ -232,7 +241,10 @@ class WriteMode(IntEnum):
 
 
 class Write(Value, frozen=True, tag="write"):
-    """Make records durable in a file; answered by `Written(token)`."""
+    """An effect that writes records durably to a file.
+
+    The driver reports completion with a `Written` event that has the same token.
+    """
 
     file: str
     mode: WriteMode
@@ -243,7 +255,10 @@ class Write(Value, frozen=True, tag="write"):
 
 
 class RunEngine(Value, frozen=True, tag="run-engine"):
-    """Run a command of the container engine; answered by `EngineResult(id)`."""
+    """An effect that sends a command to the container engine.
+
+    The result arrives as an `EngineResult` event with the same id.
+    """
 
     id: int
     command: EngineCommand
@@ -252,13 +267,18 @@ class RunEngine(Value, frozen=True, tag="run-engine"):
 
 
 class CancelEngine(Value, frozen=True, tag="cancel-engine"):
-    """Cancel a command. No `EngineResult` will follow, and its effects so far remain."""
+    """An effect that cancels a running container engine command.
+
+    No `EngineResult` will follow. Changes that the command has already made are not undone.
+    """
 
     id: int
 
 
 class Post(Value, frozen=True, tag="post"):
-    """Send an HTTPS request to a server outside the swarm; answered by `Posted(id)`.
+    """An effect that sends an HTTPS request to a server outside the swarm.
+
+    The response arrives as a `Posted` event with the same id.
 
     The client certificate is that of the last `UseCredentials`.
     """
@@ -266,7 +286,7 @@ class Post(Value, frozen=True, tag="post"):
     id: int
     url: str
     body: bytes
-    """If empty, only open a connection."""
+    """The request body. If it is empty, the driver only opens a connection."""
     trust: bytes
     """The root certificates that verify the server, in PEM."""
     timeout: Duration
@@ -276,7 +296,7 @@ class Post(Value, frozen=True, tag="post"):
 
 
 class UseCredentials(Value, frozen=True, tag="use-credentials"):
-    """Present this certificate to peers from now on, and verify theirs with these roots.
+    """An effect that sets the node's TLS certificate, private key and trusted root CAs.
 
     The certificate is empty if the node has none yet but knows the roots.
     """
@@ -293,14 +313,14 @@ class UseCredentials(Value, frozen=True, tag="use-credentials"):
 
 
 class Observe(Value, frozen=True, tag="observe"):
-    """A trace record: a dotted kind and its fields in a fixed order."""
+    """An effect that adds a record to the trace: a kind such as `task.state`, and its fields."""
 
     kind: str
     fields: tuple[tuple[str, Field], ...]
 
 
 class Halt(Value, frozen=True, tag="halt"):
-    """This node can't continue; the driver stops it as if it had crashed."""
+    """An effect that stops the node after a fatal error, as if the node had crashed."""
 
     reason: str
 
@@ -327,16 +347,16 @@ T = TypeVar("T")
 
 
 class Share(Protocol):
-    """Exchanges a value that a node will keep for an equal one that other nodes hold already.
+    """An interning function, which lets simulated nodes share equal immutable objects.
 
-    Only the nodes of a large simulated swarm have anything to share (`sim/object_pool.py`).
+    This saves memory in a large simulated swarm (`sim/object_pool.py`).
     """
 
     def __call__(self, value: T) -> T: ...
 
 
-def share_nothing(value: T) -> T:
-    """Return the value itself."""
+def share_without_interning(value: T) -> T:
+    """Return the value unchanged; the default `Share` function, which interns nothing."""
     return value
 
 
@@ -347,7 +367,7 @@ class Outbox:
     codec.
     """
 
-    def __init__(self, encode: Encode, now: Now, share: Share = share_nothing) -> None:
+    def __init__(self, encode: Encode, now: Now, share: Share = share_without_interning) -> None:
         self.now = now
         self.encode = encode
         self.share = share
@@ -367,15 +387,15 @@ class Outbox:
         self._effects.append(Send(target, frame, channel, after))
 
     def reply(self, call: int, result: Value, *, last: bool = True, after: Token = 0) -> None:
-        """Answer a client's call."""
+        """Send a response to the client that made the request `call`."""
         self._effects.append(Reply(call, self.encode(result), last, after))
 
     def reply_frame(self, call: int, frame: bytes, *, last: bool = True) -> None:
-        """Answer a client's call with an encoded result that another node has sent."""
+        """Relay an already encoded response from another node to the requesting client."""
         self._effects.append(Reply(call, frame, last))
 
     def set_timer(self, key: TimerKey, delay: Duration) -> None:
-        """Fire `key` in `delay` nanoseconds of this node's monotonic clock."""
+        """Set the timer `key` to fire after `delay` nanoseconds on the monotonic clock."""
         self._effects.append(SetTimer(key, self.now.mono + delay))
 
     def cancel_timer(self, key: TimerKey) -> None:
@@ -385,7 +405,10 @@ class Outbox:
     def write(
         self, file: str, mode: WriteMode, records: tuple[bytes, ...], owner: str = ""
     ) -> Token:
-        """Write records, and return the token for `Written` and `after`.
+        """Request a disk write, and return a token that identifies it.
+
+        The token appears in the `Written` event, and can be passed as `after` to delay a message
+        until the write is durable.
 
         `owner` is the component that gets the `Written`.
         """
@@ -398,7 +421,10 @@ class Outbox:
         return self._token
 
     def run_engine(self, command: EngineCommand, owner: str) -> int:
-        """Run an engine command, and return the id of its result, which `owner` gets."""
+        """Request a container engine command, and return the command's id.
+
+        The result is delivered to the component named `owner`.
+        """
         self._engine_id += 1
         self._effects.append(RunEngine(self._engine_id, command, owner))
         return self._engine_id
@@ -410,13 +436,13 @@ class Outbox:
     def post(
         self, url: str, body: bytes, trust: bytes, *, timeout: Duration, max_response_bytes: int
     ) -> int:
-        """Send a request to a server outside the swarm, and return the id of its response."""
+        """Request an HTTPS call to a server outside the swarm, and return the request's id."""
         self._post_id += 1
         self._effects.append(Post(self._post_id, url, body, trust, timeout, max_response_bytes))
         return self._post_id
 
     def use_credentials(self, certificate: bytes, key: bytes, trust: bytes) -> None:
-        """Present this certificate to peers, and verify theirs with these roots."""
+        """Set the node's TLS certificate, private key and trusted root certificates."""
         self._effects.append(UseCredentials(certificate, key, trust))
 
     def observe(self, kind: str, **fields: Field) -> None:
@@ -428,7 +454,7 @@ class Outbox:
         self._effects.append(Halt(reason))
 
     def drain(self) -> list[Effect]:
-        """Return all effects since the last call, in order."""
+        """Remove and return all recorded effects, in order."""
         drained = self._effects
         self._effects = []
         return drained

@@ -1,7 +1,7 @@
 """The commands to a container engine, and their results and events.
 
 The simulated engine and Docker's use the same commands. Each command ends with one `Outcome`. Later
-events of a container, and the lines of its log, arrive as `EngineOccurrence`.
+events of a container, and the lines of its log, arrive as `ContainerEventPayload`.
 
 Invariants:
     I1. Commands for one task run in the order given. Reading a log and calling a plugin run
@@ -33,7 +33,7 @@ class HealthCheck(Value, frozen=True):
 
     @property
     def is_off(self) -> bool:
-        """True if it turns off all health checks, also that of the image."""
+        """True if this disables all health checks, including the image's own."""
         return self.test[:1] == ("NONE",)
 
 
@@ -46,7 +46,7 @@ class Ulimit(Value, frozen=True):
 
 
 class CredentialSpec(Value, frozen=True):
-    """The place where a Windows container finds its credentials."""
+    """The location of a Windows container's credential spec."""
 
     source: str
     """`file`, `registry` or `config`."""
@@ -67,7 +67,7 @@ class SELinuxContext(Value, frozen=True):
 
 
 class Security(Value, frozen=True):
-    """The confinement of a container. An empty mode isn't set."""
+    """The security options of a container. An empty string means that a mode is not set."""
 
     selinux: SELinuxContext | None = None
     seccomp: str = ""
@@ -82,7 +82,7 @@ class Security(Value, frozen=True):
         """The settings as values of `docker run --security-opt`."""
         context, profile = self.selinux or SELinuxContext(), self.seccomp_profile
         parts = ((name, getattr(context, name)) for name in ("user", "role", "level", "type"))
-        wanted = {
+        candidates = {
             "label=disable": context.disable,
             **{f"label={name}:{value}": value for name, value in parts},
             "seccomp=unconfined": self.seccomp == "unconfined",
@@ -90,14 +90,14 @@ class Security(Value, frozen=True):
             "apparmor=unconfined": self.apparmor == "disabled",
             NO_NEW_PRIVILEGES: self.no_new_privileges,
         }
-        return [option for option, is_set in wanted.items() if is_set]
+        return [option for option, is_set in candidates.items() if is_set]
 
 
 NO_NEW_PRIVILEGES = "no-new-privileges=true"
 
 
 class ContainerOptions(Value, frozen=True):
-    """Settings of a container that don't influence the swarm. Only a real engine uses them."""
+    """Container settings that are passed to Docker Engine, but don't affect orchestration."""
 
     user: str = ""
     directory: str = ""
@@ -129,7 +129,7 @@ NO_OPTIONS = ContainerOptions()
 
 
 class ContainerFile(Value, frozen=True):
-    """A secret or config as a file in a container. It must not be on a disk unencrypted."""
+    """A secret or config file in a container, which must never be stored unencrypted on disk."""
 
     path: str
     data: bytes
@@ -138,7 +138,7 @@ class ContainerFile(Value, frozen=True):
     mode: int = 0o444
 
     def __repr__(self) -> str:
-        """Leave out the content, because this text appears in logs."""
+        """Return a representation without the file's content, which must not appear in logs."""
         return f"ContainerFile({self.path!r}, <{len(self.data)} bytes>)"
 
 
@@ -150,7 +150,7 @@ class ContainerMount(Value, frozen=True):
     target: str
     read_only: bool = False
     options: Labels = ()
-    """As in a service's `Mount`; `driver` is the volume's driver."""
+    """The mount options, as in a service's `Mount`; `driver` names the volume driver."""
 
 
 class ContainerConfig(Value, frozen=True):
@@ -166,7 +166,7 @@ class ContainerConfig(Value, frozen=True):
     args: tuple[str, ...] = ()
     env: tuple[str, ...] = ()
     hostname: str = ""
-    """If empty, the engine chooses one."""
+    """The container's host name. If it is empty, the engine chooses one."""
     labels: Labels = ()
     health: HealthCheck | None = None
     nano_cpus: int = 0
@@ -175,14 +175,14 @@ class ContainerConfig(Value, frozen=True):
     """Secrets and configs."""
     options: ContainerOptions = NO_OPTIONS
     stop_signal: str = ""
-    """If empty, that of the image."""
+    """The signal that stops the container. If it is empty, the image's default applies."""
     mounts: tuple[ContainerMount, ...] = ()
     log_driver: str = ""
     is_job: bool = False
     networks: tuple[str, ...] = ()
-    """The names of the task's networks, in its order."""
+    """The names of the task's networks, in the order in which the task lists them."""
     host_ports: tuple[tuple[int, int], ...] = ()
-    """The target and the published number of each port in host mode."""
+    """The target port and published port of each port in host mode."""
 
     @property
     def is_checked(self) -> bool:
@@ -191,7 +191,7 @@ class ContainerConfig(Value, frozen=True):
 
     @property
     def trace_fields(self) -> tuple[tuple[str, str | int | None], ...]:
-        """The fields of a trace record about this container."""
+        """The fields that identify this container in trace records."""
         return (
             ("task", self.task),
             ("service", self.service),
@@ -201,7 +201,7 @@ class ContainerConfig(Value, frozen=True):
 
 
 class ContainerRef(Value, frozen=True):
-    """A container, by its id and its task's. Commands and events about it add their own fields."""
+    """Base class of commands and events that refer to a container by its id and its task's id."""
 
     container: str
     task: str
@@ -215,26 +215,32 @@ class PullImage(Value, frozen=True, tag=1):
 
 
 class CreateContainer(Value, frozen=True, tag=2):
-    """Create a container; the outcome contains its id."""
+    """A command to create a container. Its result contains the new container's id."""
 
     config: ContainerConfig
 
 
 class StartContainer(ContainerRef, frozen=True, tag=3):
-    """Start a container. With a health check, the outcome comes once that passes or fails."""
+    """A command to start a container.
+
+    If the container has a health check, the command completes only when the check passes or fails.
+    """
 
     files: tuple[ContainerFile, ...] = ()
-    """Its secrets and configs. The node may have lacked their content when it was created."""
+    """The container's secrets and configs, whose content may have been missing at its creation."""
 
 
 class StopContainer(ContainerRef, frozen=True, tag=4):
-    """Send SIGTERM to a container, and SIGKILL after `grace`. The outcome follows its exit."""
+    """A command to stop a container with SIGTERM, and with SIGKILL after the grace period.
+
+    The command completes when the container has exited.
+    """
 
     grace: Duration
 
 
 class RemoveContainer(ContainerRef, frozen=True, tag=5):
-    """Remove a container, even if it runs."""
+    """Remove a container, even if it is running."""
 
 
 class ListContainers(Value, frozen=True, tag=6):
@@ -242,7 +248,9 @@ class ListContainers(Value, frozen=True, tag=6):
 
 
 class ReadLog(ContainerRef, frozen=True, tag=7):
-    """Read the log of a container. The lines arrive as `ContainerPrinted`, before the outcome.
+    """A command to read a container's log.
+
+    The lines arrive as `ContainerLogBatch` events before the command completes.
 
     With `follow`, the outcome comes when the container has exited.
     """
@@ -252,7 +260,7 @@ class ReadLog(ContainerRef, frozen=True, tag=7):
     tail: int | None = None
     """Number of existing lines to read, from the end; None for all."""
     since: Instant = 0
-    """Only read lines from this time of the node's wall clock on."""
+    """The earliest timestamp of the lines to read, on the node's wall clock."""
     follow: bool = False
 
 
@@ -261,7 +269,7 @@ VolumeOperation = Literal["create", "delete", "publish", "unpublish", "mount", "
 
 
 class CallVolumePlugin(Value, frozen=True, tag=8):
-    """Call a CSI plugin of the engine, for a cluster volume. `volume` is the volume's name."""
+    """A command to call a CSI plugin for the cluster volume named `volume`."""
 
     plugin: str
     operation: VolumeOperation
@@ -271,7 +279,7 @@ class CallVolumePlugin(Value, frozen=True, tag=8):
 
 
 class CallSecretDriver(Value, frozen=True, tag=9):
-    """Get the payload of a secret for a task from a secret driver, a plugin of the engine."""
+    """A command to fetch a task's secret from a secret driver plugin."""
 
     driver: str
     secret: str
@@ -295,7 +303,7 @@ EngineCommand = (
 
 
 class ContainerInfo(ContainerRef, frozen=True):
-    """A container in the engine's list."""
+    """The status of one container, as returned by `ListContainers`."""
 
     running: bool
     exit_code: int | None = None
@@ -307,15 +315,15 @@ class SecretPayload(Value, frozen=True):
 
     data: bytes
     reusable: bool = True
-    """True if other tasks may use it, too."""
+    """True if the payload may be reused for other tasks."""
 
     def __repr__(self) -> str:
-        """Leave out the content, because this text appears in logs."""
+        """Return a representation without the secret's data, which must not appear in logs."""
         return f"SecretPayload(<{len(self.data)} bytes>, {self.reusable})"
 
 
 class Done(Value, frozen=True, tag=1):
-    """The command succeeded.
+    """The outcome of a successful engine command.
 
     `container` is set by `CreateContainer`, `pid` by `StartContainer`, `containers` by
     `ListContainers`, and `provided` by `CallSecretDriver`.
@@ -328,10 +336,13 @@ class Done(Value, frozen=True, tag=1):
 
 
 class Failed(Value, frozen=True, tag=2):
-    """The command failed.
+    """The outcome of a failed engine command.
 
-    `temporary`: a retry may succeed. `missing`: there is no such image or container. `exit_code` is
-    set if the container exited while starting.
+    Attributes:
+        error: The engine's error message.
+        exit_code: The exit code, if the container exited while starting.
+        temporary: True if a retry may succeed.
+        missing: True if the image or container doesn't exist.
     """
 
     error: str
@@ -354,8 +365,8 @@ class ContainerUnhealthy(ContainerRef, frozen=True, tag=2):
     """The health check of a running container has failed too many times."""
 
 
-class ContainerAwaitsHealth(ContainerRef, frozen=True, tag=4):
-    """A container runs, and its `StartContainer` now waits for the health check."""
+class ContainerHealthPending(ContainerRef, frozen=True, tag=4):
+    """An engine event: a container has started, but its health check is still pending."""
 
     pid: int
 
@@ -367,14 +378,16 @@ class LogLine(Value, frozen=True):
     """The time on the node's wall clock."""
     text: str
     is_error: bool = False
-    """True if it was written to stderr."""
+    """True if the line was written to stderr."""
 
 
-class ContainerPrinted(ContainerRef, frozen=True, tag=3):
-    """Lines for a reader of a log, in order."""
+class ContainerLogBatch(ContainerRef, frozen=True, tag=3):
+    """A batch of a container's log lines, in order, for one `ReadLog` command."""
 
     reader: int
     lines: tuple[LogLine, ...]
 
 
-EngineOccurrence = ContainerDied | ContainerUnhealthy | ContainerAwaitsHealth | ContainerPrinted
+ContainerEventPayload = (
+    ContainerDied | ContainerUnhealthy | ContainerHealthPending | ContainerLogBatch
+)

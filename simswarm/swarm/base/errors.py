@@ -1,4 +1,4 @@
-"""The exceptions of simswarm, with the reaction that each one needs.
+"""The exceptions that simswarm raises, and how to handle each of them.
 
     InvalidSpec, ProposalTooLarge        the user corrects the request
     Unavailable, NotLeader, NoQuorum     the client retries
@@ -20,34 +20,50 @@ from __future__ import annotations
 
 
 class SimswarmError(Exception):
-    """Base class of all errors of simswarm."""
+    """Base class of simswarm's exceptions.
+
+    Attributes:
+        message: The human-readable description of the error.
+        code: The gRPC status code that Swarm's control API returns for this kind of error, such as
+            `"not found"`.
+    """
 
     code = "unknown"
 
     def __init__(self, message: str) -> None:
+        """Create the error.
+
+        Args:
+            message: The description of the error, also available as the attribute `message`.
+        """
         super().__init__(message)
         self.message = message
 
 
 class InvalidSpec(SimswarmError):
-    """The request is invalid, whatever the state of the swarm."""
+    """A request, spec or configuration is invalid, regardless of the state of the swarm."""
 
     code = "invalid argument"
 
 
 class Unsupported(SimswarmError):
-    """A part of the format or protocol that simswarm doesn't support."""
+    """The input uses a feature of a format or protocol that simswarm doesn't support."""
 
     code = "unimplemented"
 
     def __init__(self, message: str, hint: str = "") -> None:
-        """`hint` names an alternative."""
+        """Create the error.
+
+        Args:
+            message: The description of the unsupported feature.
+            hint: A supported alternative, or an empty string.
+        """
         super().__init__(message)
         self.hint = hint
 
 
 class NotFound(SimswarmError):
-    """There is no such object."""
+    """The requested object, such as a node, service or task, doesn't exist."""
 
     code = "not found"
 
@@ -59,7 +75,7 @@ class PermissionDenied(SimswarmError):
 
 
 class FailedPrecondition(SimswarmError):
-    """The request isn't possible in the current state of the swarm."""
+    """The request is valid, but the current state of the swarm doesn't allow it."""
 
     code = "failed precondition"
 
@@ -71,7 +87,7 @@ class Conflict(SimswarmError):
 
 
 class NameConflict(Conflict):
-    """Another object has this name."""
+    """The requested name is already used by another object."""
 
 
 class ObjectExists(Conflict):
@@ -85,13 +101,13 @@ class SequenceConflict(Conflict):
 
 
 class InUse(Conflict):
-    """Another object refers to this one."""
+    """The object can't be removed, because another object refers to it."""
 
     code = "invalid argument"
 
 
 class NoHistory(SimswarmError):
-    """The log no longer contains the changes between two versions."""
+    """The requested changes are unavailable, because the Raft log no longer contains them."""
 
 
 class Unavailable(SimswarmError):
@@ -117,7 +133,7 @@ class ProposalTooLarge(SimswarmError):
 
 
 class DeadlineExceeded(Unavailable):
-    """There was no answer in time. The request may have been carried out."""
+    """The request timed out. It may nevertheless have taken effect."""
 
     code = "deadline exceeded"
 
@@ -129,19 +145,22 @@ class RemoteProtocolError(SimswarmError):
 
 
 class StorageCorrupt(SimswarmError):
-    """A file is damaged in a way that no crash explains."""
+    """Stored data is corrupt in a way that a crash can't have caused."""
 
     code = "data loss"
 
 
 class ScenarioError(SimswarmError):
-    """A scenario file has an error."""
+    """A scenario is invalid."""
 
     code = "invalid argument"
 
 
 class PrivateFileWarning(UserWarning):
-    """A bundle or page is made from a scenario that has read a file that seems private."""
+    """A warning that a scenario being exported has read a file that may be private.
+
+    It is issued when a result bundle or a page is created from such a scenario.
+    """
 
 
 def describe_os_error(error: OSError) -> str:

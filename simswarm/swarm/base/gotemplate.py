@@ -1,4 +1,4 @@
-"""Render Go templates: those of `--format`, and of a service's environment, mounts and host name.
+"""A Go template renderer, for `--format` options and for templates in service specs.
 
     {{.ID}}: {{.Spec.Name}}   {{json .Spec.Labels}}   {{range .Ports}}{{.}} {{end}}
 
@@ -35,13 +35,13 @@ _UNSUPPORTED = ("define", "template", "block", "break", "continue")
 
 
 class BadTemplate(SimswarmError):
-    """The template is invalid, or uses a missing field. The message is Go's."""
+    """A Go template is invalid or refers to a missing field; the error text matches Go's."""
 
     code = "invalid argument"
 
 
 class Struct(dict[str, Any]):
-    """A value with a Go type. Its name appears in the error for a missing field."""
+    """A Go struct value: a dict of fields, with methods and a type name for error messages."""
 
     __slots__ = ("methods", "type")
 
@@ -54,7 +54,7 @@ class Struct(dict[str, Any]):
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """A value that was decoded into a Go type, which decides how it is printed."""
+    """A value with a Go type, which determines how it is printed."""
 
     type: str
     value: Any
@@ -68,20 +68,20 @@ class Typed:
 
 
 class NilPointer(NamedTuple):
-    """A pointer that isn't set, with the names of the fields of its type."""
+    """A nil Go pointer, with the field names of the type it would point to."""
 
     fields: frozenset[str]
 
 
 class Token(NamedTuple):
-    """A token of an action."""
+    """A lexical token inside a template action (`{{ … }}`)."""
 
     kind: str
     text: str
 
 
 class Action(NamedTuple):
-    """An action: the content of double braces."""
+    """A Go template action: the tokens between `{{` and `}}`."""
 
     tokens: tuple[Token, ...]
 
@@ -101,23 +101,23 @@ Part: TypeAlias = "tuple[str | Action | Block, ...]"
 
 
 class Scope(NamedTuple):
-    """The values that an action sees: the dot, and variables by name."""
+    """The evaluation context of an action: the dot, the variables and the functions."""
 
     dot: Any
     variables: ChainMap[str, Any]
     functions: Functions
 
     def inside(self, dot: Any) -> Scope:
-        """Return the scope of a block: variables declared there end with it."""
+        """Return a child scope for a block. Variables declared in it are local to the block."""
         return Scope(dot, self.variables.new_child(), self.functions)
 
 
 class _ParseError(Exception):
-    """The template is invalid. The message is Go's."""
+    """A syntax error in a template, with the same error text as in Go."""
 
 
 class _RenderError(Exception):
-    """A template uses a missing field or function. The message is close to Go's.
+    """A template refers to a missing field or function; the error text resembles Go's.
 
     `path`: the expression, if known. `offset`: the position of the missing part in it.
     """
@@ -133,12 +133,14 @@ def render(template: str, value: Any, name: str = "", functions: Functions = _NO
     `functions` are added to Docker's; they report errors by raising `SimswarmError`.
 
     Raises:
-        BadTemplate: the template is invalid, or uses a missing field.
-        Unsupported: the template is valid in Go, but uses an unsupported part of the language.
+        BadTemplate: The template is invalid, or uses a missing field.
+        Unsupported: The template is valid in Go, but uses an unsupported part of the language.
     """
     parts = parse_template(template, name, functions)
     try:
-        return _run(parts, Scope(value, ChainMap({"$": value}), {**FUNCTIONS, **functions}))
+        return _render_parts(
+            parts, Scope(value, ChainMap({"$": value}), {**FUNCTIONS, **functions})
+        )
     except RecursionError:
         raise BadTemplate(f"template: {name}:1: nested too deeply") from None
     except _RenderError as missing:
@@ -152,26 +154,26 @@ def parse_template(template: str, name: str = "", functions: Functions = _NO_FUN
     """Parse a template.
 
     Raises:
-        BadTemplate: the template is invalid.
-        Unsupported: the template is valid in Go, but uses an unsupported part of the language.
+        BadTemplate: The template is invalid.
+        Unsupported: The template is valid in Go, but uses an unsupported part of the language.
     """
     try:
-        return _parse(template, functions)
+        return _parse_template_parts(template, functions)
     except _ParseError as error:
         raise BadTemplate(f"template: {name}:1: {error}") from None
 
 
-def _parse(template: str, functions: Functions) -> Part:
+def _parse_template_parts(template: str, functions: Functions) -> Part:
     pieces: list[str | Action] = []
-    at, trims = 0, False
-    for found in _ACTION.finditer(template):
-        text = template[at : found.start()]
+    position, trims = 0, False
+    for match in _ACTION.finditer(template):
+        text = template[position : match.start()]
         text = text.lstrip() if trims else text
-        pieces.append(text.rstrip() if found[1] else text)
-        if not found[2].strip().startswith("/*"):
-            pieces.append(Action(_tokens(found[2], functions)))
-        at, trims = found.end(), bool(found[3])
-    rest = template[at:]
+        pieces.append(text.rstrip() if match[1] else text)
+        if not match[2].strip().startswith("/*"):
+            pieces.append(Action(_tokenize_action(match[2], functions)))
+        position, trims = match.end(), bool(match[3])
+    rest = template[position:]
     if "{{" in rest:
         raise _ParseError("unclosed action")
     pieces.append(rest.lstrip() if trims else rest)
@@ -182,35 +184,35 @@ def _parse(template: str, functions: Functions) -> Part:
     return parts
 
 
-def _tokens(action: str, functions: Functions) -> tuple[Token, ...]:
-    found: list[Token] = []
-    at, action = 0, action.strip()
-    while at < len(action):
-        match = _TOKEN.match(action, at)
-        if match is None or match.end() == at:
-            symbol = action[at:].strip()[:1]
+def _tokenize_action(action: str, functions: Functions) -> tuple[Token, ...]:
+    tokens: list[Token] = []
+    position, action = 0, action.strip()
+    while position < len(action):
+        match = _TOKEN.match(action, position)
+        if match is None or match.end() == position:
+            symbol = action[position:].strip()[:1]
             raise _ParseError(f'unexpected "{symbol}" in command')
         token = Token(str(match.lastgroup), match.group(str(match.lastgroup)))
         if token.kind == "number" and not _fits_64_bits(token.text):
             raise _ParseError(f'integer overflow: "{token.text}"')
-        found.append(token)
-        at = match.end()
-        if token.kind == "word" and action[at : at + 1] == ".":
+        tokens.append(token)
+        position = match.end()
+        if token.kind == "word" and action[position : position + 1] == ".":
             raise _ParseError("unexpected <.> in operand")
-    if not found:
+    if not tokens:
         raise _ParseError("missing value for command")
-    word = found[0].text
+    word = tokens[0].text
     if word in _UNSUPPORTED:
         raise Unsupported(f"'{word}' in a template is not supported yet")
-    for token in found:
+    for token in tokens:
         known = (*_KEYWORDS, *_CONSTANTS, *FUNCTIONS, *functions)
         if token.kind == "word" and token.text not in known:
             raise _ParseError(f'function "{token.text}" not defined')
-    return tuple(found)
+    return tuple(tokens)
 
 
 def _fits_64_bits(number: str) -> bool:
-    """True if a number fits into 64 bits, signed or unsigned."""
+    """Return True if a number fits into 64 bits, signed or unsigned."""
     return "." in number or (len(number) <= 20 and -(2**63) <= int(number) < 2**64)
 
 
@@ -238,25 +240,25 @@ class _BlockParser:
             if word in ("end", "else"):
                 return tuple(parts)
             self.remaining.pop()
-            parts.append(self._block(word, piece.tokens[1:], depth))
+            parts.append(self._parse_block(word, piece.tokens[1:], depth))
         return tuple(parts)
 
-    def _block(self, word: str, condition: tuple[Token, ...], depth: int) -> Block:
+    def _parse_block(self, word: str, condition: tuple[Token, ...], depth: int) -> Block:
         if not condition:
             raise _ParseError(f"missing value for {word}")
         body = self.read(depth + 1)
         otherwise: Part = ()
-        closing = self._closing()
+        closing = self._pop_terminator()
         if closing[0].text == "else":
             if len(closing) > 1:  # else if …: a block of its own, with the same end
-                inner = self._block(closing[1].text, closing[2:], depth + 1)
+                inner = self._parse_block(closing[1].text, closing[2:], depth + 1)
                 return Block(word, condition, body, (inner,))
             otherwise = self.read(depth + 1)
-            self._closing()
+            self._pop_terminator()
         return Block(word, condition, body, otherwise)
 
-    def _closing(self) -> tuple[Token, ...]:
-        """Return the `end` or `else` that ends a block."""
+    def _pop_terminator(self) -> tuple[Token, ...]:
+        """Consume and return the `end` or `else` keyword that closes a block."""
         piece = self.remaining.pop() if self.remaining else ""
         if isinstance(piece, str):
             raise _ParseError("unexpected EOF")
@@ -266,59 +268,59 @@ class _BlockParser:
 # ── rendering ────────────────────────────────────────────────────────────────────────────────
 
 
-def _run(parts: Part, scope: Scope) -> str:
+def _render_parts(parts: Part, scope: Scope) -> str:
     output: list[str] = []
     for part in parts:
         if isinstance(part, str):
             output.append(part)
         elif isinstance(part, Block):
-            output.append(_run_block(part, scope))
+            output.append(_render_block(part, scope))
         else:
-            names, tokens = _declared(part.tokens)
-            value = _pipeline(tokens, scope)
+            names, tokens = _split_declaration(part.tokens)
+            value = _eval_pipeline(tokens, scope)
             if names:
-                _assign(part.tokens, names, (value,), scope)
+                _assign_variables(part.tokens, names, (value,), scope)
             else:
-                output.append(shown(value))
+                output.append(format_go_value(value))
     return "".join(output)
 
 
-def _run_block(block: Block, scope: Scope) -> str:
-    names, condition = _declared(block.condition)
-    value = _pipeline(condition, scope)
+def _render_block(block: Block, scope: Scope) -> str:
+    names, condition = _split_declaration(block.condition)
+    value = _eval_pipeline(condition, scope)
     if not value:
-        return _run(block.otherwise, scope.inside(scope.dot))
+        return _render_parts(block.otherwise, scope.inside(scope.dot))
     if block.word in ("if", "with"):
         inside = scope.inside(value if block.word == "with" else scope.dot)
-        _assign(block.condition, names, (value,), inside)
-        return _run(block.body, inside)
-    value = _untyped(value)
+        _assign_variables(block.condition, names, (value,), inside)
+        return _render_parts(block.body, inside)
+    value = _unwrap_typed_value(value)
     if isinstance(value, Mapping):
         items = [(key, value[key]) for key in sorted(value)]
     elif isinstance(value, Sequence) and not isinstance(value, str):
         items = list(enumerate(value))
     else:
-        raise _RenderError(f"range can't iterate over {shown(value)}")
+        raise _RenderError(f"range can't iterate over {format_go_value(value)}")
     output = []
     for item in items:
         inside = scope.inside(item[1])
-        _assign(block.condition, names, item[-len(names) :] if names else (), inside)
-        output.append(_run(block.body, inside))
+        _assign_variables(block.condition, names, item[-len(names) :] if names else (), inside)
+        output.append(_render_parts(block.body, inside))
     return "".join(output)
 
 
-def _declared(tokens: tuple[Token, ...]) -> tuple[tuple[str, ...], tuple[Token, ...]]:
-    """Divide `$key, $value := .Labels` into the variables and the rest."""
+def _split_declaration(tokens: tuple[Token, ...]) -> tuple[tuple[str, ...], tuple[Token, ...]]:
+    """Split `$key, $value := .Labels` into the variable names and the remaining tokens."""
     for at, token in enumerate(tokens[:4]):
         if token.kind == "sign" and token.text in (":=", "="):
             return tuple(token.text for token in tokens[:at:2]), tokens[at + 1 :]
     return (), tokens
 
 
-def _assign(
+def _assign_variables(
     tokens: tuple[Token, ...], names: Sequence[str], values: Sequence[Any], scope: Scope
 ) -> None:
-    """Declare variables, or give those that exist a new value."""
+    """Declare variables (`:=`), or assign to existing ones (`=`)."""
     for name, value in zip(names, values, strict=False):
         place = scope.variables.maps[0]
         if Token("sign", "=") in tokens:
@@ -326,7 +328,7 @@ def _assign(
         place[name] = value
 
 
-def _pipeline(tokens: tuple[Token, ...], scope: Scope) -> Any:
+def _eval_pipeline(tokens: tuple[Token, ...], scope: Scope) -> Any:
     stages: list[list[Token]] = [[]]
     depth = 0
     for token in tokens:
@@ -335,22 +337,22 @@ def _pipeline(tokens: tuple[Token, ...], scope: Scope) -> Any:
             stages.append([])
         else:
             stages[-1].append(token)
-    value = _command(stages[0], scope, ())
+    value = _eval_command(stages[0], scope, ())
     for stage in stages[1:]:
-        value = _command(stage, scope, (value,))
+        value = _eval_command(stage, scope, (value,))
     return value
 
 
-def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
+def _eval_command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
     """Evaluate a function call, or a single value."""
     if not tokens:
         raise _RenderError("missing value for command")
     name = tokens[0]
     if name.kind == "word" and name.text not in _CONSTANTS:
         function = scope.functions[name.text]
-        arguments = (*_operands(tokens[1:], scope), *last)
-        if name.text not in _TAKE_ANY_TYPE:
-            arguments = tuple(map(_untyped, arguments))
+        arguments = (*_eval_operands(tokens[1:], scope), *last)
+        if name.text not in _FUNCTIONS_WITH_TYPED_ARGUMENTS:
+            arguments = tuple(map(_unwrap_typed_value, arguments))
         try:
             return function(*arguments)
         except SimswarmError as error:
@@ -358,7 +360,7 @@ def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
             raise _RenderError(f"error calling {name.text}: {error.message}", call) from None
         except (TypeError, ValueError, LookupError, AttributeError):
             raise _RenderError(f"error calling {name.text}: wrong arguments") from None
-    values = _operands(tokens, scope)
+    values = _eval_operands(tokens, scope)
     if callable(values[0]):
         try:
             return values[0](*values[1:], *last)
@@ -369,7 +371,7 @@ def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
     return values[0]
 
 
-def _operands(tokens: list[Token], scope: Scope) -> list[Any]:
+def _eval_operands(tokens: list[Token], scope: Scope) -> list[Any]:
     values: list[Any] = []
     at = 0
     while at < len(tokens):
@@ -382,26 +384,26 @@ def _operands(tokens: list[Token], scope: Scope) -> list[Any]:
                 at += 1
             if depth:
                 raise _RenderError("unclosed left paren")
-            value = _pipeline(tuple(tokens[begin : at - 1]), scope)
+            value = _eval_pipeline(tuple(tokens[begin : at - 1]), scope)
             if at < len(tokens) and tokens[at].kind == "field" and tokens[at].text != ".":
-                value = _field(value, tokens[at].text)
+                value = _eval_field(value, tokens[at].text)
                 at += 1
             values.append(value)
         else:
-            values.append(_operand(token, scope))
+            values.append(_eval_operand(token, scope))
     return values
 
 
-def _operand(token: Token, scope: Scope) -> Any:
+def _eval_operand(token: Token, scope: Scope) -> Any:
     match token.kind:
         case "field":
-            return scope.dot if token.text == "." else _field(scope.dot, token.text)
+            return scope.dot if token.text == "." else _eval_field(scope.dot, token.text)
         case "variable":
             name, dot, path = token.text.partition(".")
             if name not in scope.variables:
                 raise _RenderError(f'undefined variable "{name}"')
             value = scope.variables[name]
-            return _field(value, dot + path) if dot else value
+            return _eval_field(value, dot + path) if dot else value
         case "number":
             return float(token.text) if "." in token.text else int(token.text)
         case "text":
@@ -416,11 +418,11 @@ def _operand(token: Token, scope: Scope) -> Any:
     raise _RenderError(f"unexpected {token.text}")
 
 
-def _field(value: Any, path: str) -> Any:
+def _eval_field(value: Any, path: str) -> Any:
     names = path.split(".")[1:]
     at = len(names[0]) + 1 if len(names) > 1 else 0  # Go points at the second name of a chain
     for name in names:
-        inside = _untyped(value)
+        inside = _unwrap_typed_value(value)
         type = value.type if isinstance(value, Typed | Struct) else "interface {}"
         if isinstance(inside, Mapping) and name in inside:
             value = inside[name]
@@ -437,11 +439,11 @@ def _field(value: Any, path: str) -> Any:
     return value
 
 
-def _untyped(value: Any) -> Any:
+def _unwrap_typed_value(value: Any) -> Any:
     return value.value if isinstance(value, Typed) else value
 
 
-def shown(value: Any) -> str:
+def format_go_value(value: Any) -> str:
     """Format a value as Go prints it."""
     match value:
         case None:
@@ -453,35 +455,35 @@ def shown(value: Any) -> str:
         case str():
             return value
         case Mapping():
-            inside = " ".join(f"{key}:{shown(value[key])}" for key in sorted(value))
+            inside = " ".join(f"{key}:{format_go_value(value[key])}" for key in sorted(value))
             return f"map[{inside}]"
         case list() | tuple():
-            return f"[{' '.join(shown(item) for item in value)}]"
+            return f"[{' '.join(format_go_value(item) for item in value)}]"
     return str(value)
 
 
 def to_json(value: Any) -> str:
     """Encode a value as JSON like Go: without spaces, and with `<`, `>` and `&` escaped."""
     text = json.dumps(
-        value, separators=(",", ":"), ensure_ascii=False, default=lambda one: one.json
+        value, separators=(",", ":"), ensure_ascii=False, default=lambda typed: typed.json
     )
     for symbol in "<>&\u2028\u2029":
         text = text.replace(symbol, f"\\u{ord(symbol):04x}")
     return text
 
 
-def _index(value: Any, *keys: Any) -> Any:
-    for key in map(_untyped, keys):
-        value = _untyped(value)
+def _template_func_index(value: Any, *keys: Any) -> Any:
+    for key in map(_unwrap_typed_value, keys):
+        value = _unwrap_typed_value(value)
         value = value.get(key, "") if isinstance(value, Mapping) else value[key]
     return value
 
 
-def _title(text: str) -> str:
-    return re.sub(r"\b\w", lambda found: found[0].upper(), text)
+def _template_func_title(text: str) -> str:
+    return re.sub(r"\b\w", lambda match: match[0].upper(), text)
 
 
-def _pad(text: str, before: int, after: int) -> str:
+def _template_func_pad(text: str, before: int, after: int) -> str:
     if max(before, after) > PADDING_LIMIT:
         raise Unsupported(
             f"pad adds at most {PADDING_LIMIT:,} spaces, found {max(before, after):,}"
@@ -489,41 +491,52 @@ def _pad(text: str, before: int, after: int) -> str:
     return " " * before + text + " " * after if text else text
 
 
-def _printf(form: str, *values: Any) -> str:
-    left = list(values)
+def _template_func_printf(format_string: str, *values: Any) -> str:
+    remaining = list(values)
 
-    def put(found: re.Match[str]) -> str:
-        if found[0] == "%%":
+    def substitute(match: re.Match[str]) -> str:
+        if match[0] == "%%":
             return "%"
-        value, (left_aligned, width, verb) = left.pop(0), found.groups()
-        inside = _untyped(value)
+        value, (left_aligned, width, verb) = remaining.pop(0), match.groups()
+        inside = _unwrap_typed_value(value)
         if verb in "sq" and isinstance(inside, bytes):
             value = inside.decode(errors="replace")
-        text = shown(inside if verb == "d" else value)
+        text = format_go_value(inside if verb == "d" else value)
         text = json.dumps(text, ensure_ascii=False) if verb == "q" else text
         return (text.ljust if left_aligned else text.rjust)(int(width or 0))
 
-    return re.sub(r"%%|%(-?)([1-9]\d{0,2})?([svdqt])", put, _untyped(form))
+    return re.sub(
+        r"%%|%(-?)([1-9]\d{0,2})?([svdqt])", substitute, _unwrap_typed_value(format_string)
+    )
 
 
-_TAKE_ANY_TYPE = ("json", "print", "println", "printf", "index", "not", "and", "or")
-"""Functions that get values with their Go types."""
+_FUNCTIONS_WITH_TYPED_ARGUMENTS = (
+    "json",
+    "print",
+    "println",
+    "printf",
+    "index",
+    "not",
+    "and",
+    "or",
+)
+"""The functions whose arguments are passed as `Typed` values instead of being unwrapped."""
 
 FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "json": to_json,
-    "join": lambda parts, separator: separator.join(map(_untyped, parts)),
+    "join": lambda parts, separator: separator.join(map(_unwrap_typed_value, parts)),
     "split": lambda text, separator: text.split(separator),
     "lower": lambda text: text.lower(),
     "upper": lambda text: text.upper(),
-    "title": _title,
-    "pad": _pad,
+    "title": _template_func_title,
+    "pad": _template_func_pad,
     "truncate": lambda text, length: text[:length],
-    "println": lambda *values: " ".join(shown(value) for value in values) + "\n",
-    "print": lambda *values: "".join(shown(value) for value in values),
-    "printf": _printf,
+    "println": lambda *values: " ".join(format_go_value(value) for value in values) + "\n",
+    "print": lambda *values: "".join(format_go_value(value) for value in values),
+    "printf": _template_func_printf,
     "len": len,
     "slice": lambda value, start=0, end=None: value[start:end],
-    "index": _index,
+    "index": _template_func_index,
     "not": lambda value: not value,
     "and": lambda *values: next((value for value in values if not value), values[-1]),
     "or": lambda *values: next((value for value in values if value), values[-1]),

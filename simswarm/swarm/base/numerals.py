@@ -1,13 +1,13 @@
-"""Parse decimal numbers: whole ones from untrusted text, and fractions without floating point.
+"""Parse decimal numbers: integers from untrusted input, and fractions without floating point.
 
-Not here: amounts with units (`time.py`).
+Durations with units are parsed in `time.py`.
 """
 
 from __future__ import annotations
 
 
-def whole_number(text: str, maximum: int) -> int | None:
-    """Parse decimal digits; None for any other text, and for numbers above `maximum`."""
+def parse_unsigned(text: str, maximum: int) -> int | None:
+    """Parse a non-negative integer. Return None if it is invalid or exceeds `maximum`."""
     if not (text.isascii() and text.isdigit()):
         return None
     digits = text.lstrip("0") or "0"
@@ -16,7 +16,7 @@ def whole_number(text: str, maximum: int) -> int | None:
     return number if number <= maximum else None
 
 
-def scaled(text: str, factor: int) -> int:
-    """Multiply a decimal number by a factor, without floating point; round down."""
+def parse_scaled_decimal(text: str, factor: int) -> int:
+    """Parse a decimal number and multiply it by `factor` in integer arithmetic, rounding down."""
     whole, _, fraction = text.partition(".")
     return int(whole or 0) * factor + int(fraction or 0) * factor // int(10 ** len(fraction))

@@ -1,4 +1,4 @@
-"""The format of a node's files, in simulation and live: records with checksums.
+"""The on-disk format of a node's files: a sequence of checksummed records.
 
 A file is a header byte (format version) and records, each
 `length (4 bytes, little-endian) · CRC-32 of length and payload (4 bytes) · payload`.
@@ -13,7 +13,7 @@ Invariants:
         end.
     I2. A single damaged byte never changes a record unnoticed, and never hides later records.
 
-Not here: the content of records, encryption (`pki/`).
+Callers define the content of the records. Encryption is implemented in `pki/`.
 """
 
 from __future__ import annotations
@@ -34,52 +34,54 @@ _LENGTH = struct.Struct("<I")
 _FRAME = struct.Struct("<II")
 
 
-class Recovered(Value, frozen=True):
-    """The complete records of a file, and the number of bytes in its torn tail."""
+class RecoveredRecords(Value, frozen=True):
+    """The result of reading a file: its intact records, and the size of any torn final write."""
 
     records: tuple[bytes, ...]
     torn_bytes: int
 
 
 def frame(payload: bytes) -> bytes:
-    """Return a record as it is stored in a file."""
+    """Add the length and checksum to a payload, to form an on-disk record."""
     length = _LENGTH.pack(len(payload))
     return length + _LENGTH.pack(crc32(payload, crc32(length))) + payload
 
 
 def frame_file(payloads: tuple[bytes, ...]) -> bytes:
-    """Return the bytes of a file with these records."""
+    """Serialize payloads as the content of a file of checksummed records."""
     return b"".join([HEADER, *map(frame, payloads)])
 
 
-def recover(contents: bytes, name: str) -> Recovered:
+def recover(contents: bytes, name: str) -> RecoveredRecords:
     """Read a file's bytes back into records.
 
     Raises:
-        StorageCorrupt: an unknown format version, or damage that is not at the end of the file.
+        StorageCorrupt: An unknown format version, or damage that is not at the end of the file.
     """
     if not contents:
-        return Recovered((), 0)
+        return RecoveredRecords((), 0)
     if contents[0] != FORMAT_VERSION:
         raise StorageCorrupt(f"{name}: unknown format version {contents[0]}")
     records: list[bytes] = []
     position, end = len(HEADER), len(contents)
     while position < end:
-        payload = _payload_at(contents, position)
+        payload = _read_payload_at(contents, position)
         if payload is None:
             break
         records.append(payload)
         position += _FRAME.size + len(payload)
     if position < end and _has_valid_record_after(contents, position):
         raise StorageCorrupt(f"{name}: record {len(records) + 1} is damaged")
-    return Recovered(tuple(records), end - position)
+    return RecoveredRecords(tuple(records), end - position)
 
 
-def newest_value(disk: Mapping[str, bytes], name: str, decode: Callable[[bytes], T]) -> T | None:
-    """Decode the last record of a file; None if the file has no record.
+def read_last_record(
+    disk: Mapping[str, bytes], name: str, decode: Callable[[bytes], T]
+) -> T | None:
+    """Decode the last record of a file. Return None if the file has no records.
 
     Raises:
-        StorageCorrupt: the file is damaged, or the record can't be decoded.
+        StorageCorrupt: The file is corrupt, or the record can't be decoded.
     """
     records = recover(disk.get(name, b""), name).records
     try:
@@ -88,8 +90,8 @@ def newest_value(disk: Mapping[str, bytes], name: str, decode: Callable[[bytes],
         raise StorageCorrupt(f"{name}: unknown content: {error}") from None
 
 
-def _payload_at(contents: bytes, position: int) -> bytes | None:
-    """Return the payload of the record at this position; None if there is no valid one."""
+def _read_payload_at(contents: bytes, position: int) -> bytes | None:
+    """Return the payload of the record at this position, or None if there is no valid one."""
     start = position + _FRAME.size
     if start > len(contents):
         return None
@@ -103,12 +105,12 @@ def _payload_at(contents: bytes, position: int) -> bytes | None:
 
 
 def _has_valid_record_after(contents: bytes, damaged: int) -> bool:
-    """True if there is a valid record after a damaged one.
+    """Return True if there is a valid record after a damaged one.
 
     If the damaged record's length is wrong, the next record can begin at any byte, so all are
     tried. Random bytes pass as a record with a probability of one in four billion.
     """
     return any(
-        _payload_at(contents, position) is not None
+        _read_payload_at(contents, position) is not None
         for position in range(damaged + 1, len(contents) - _FRAME.size + 1)
     )

@@ -1,9 +1,9 @@
-"""Time as the protocol sees it: integer nanoseconds, and two clocks.
+"""Time in the protocol code: integer nanoseconds, on a monotonic clock and a wall clock.
 
-`Now.mono` is for timers: it never goes back within a boot; drift and pauses act on it.
-`Now.wall` is for timestamps and certificates: skew and jumps act on it.
+`Now.mono` is for timers: it never goes back within a boot; drift and pauses affect it.
+`Now.wall` is for timestamps and certificates: skew and jumps affect it.
 
-Not here: reading a clock. Only drivers do that; protocol code gets `now` as an argument.
+Only drivers read clocks; protocol code receives `now` as an argument.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from typing import TypeAlias
 
-from simswarm.swarm.base.numerals import scaled
+from simswarm.swarm.base.numerals import parse_scaled_decimal
 from simswarm.swarm.base.values import Value
 
 Instant: TypeAlias = int
@@ -50,7 +50,7 @@ def parse_duration(text: str) -> Duration:
     """Parse a duration such as `500ms`, `30s`, `1m30s` or `1.5h`.
 
     Raises:
-        ValueError: not a duration, or without a known unit.
+        ValueError: Not a duration, or without a known unit.
     """
     text = text.strip()
     position, total = 0, 0
@@ -58,7 +58,7 @@ def parse_duration(text: str) -> Duration:
         part = _PART.match(text, position)
         if part is None:
             raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
-        total += scaled(part[1], _UNITS[part[2]])
+        total += parse_scaled_decimal(part[1], _UNITS[part[2]])
         position = part.end()
     if position == 0:
         raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
@@ -80,17 +80,17 @@ def format_duration(span: Duration) -> str:
 
 
 Span = str | float | int
-"""A span of time: `"30s"`, or a number of seconds."""
+"""A duration argument: a string such as `"30s"`, or a number of seconds."""
 
 
-def duration_argument(value: Span) -> Duration:
+def parse_duration_argument(value: Span) -> Duration:
     """Convert a duration to nanoseconds.
 
     Raises:
-        ValueError: a text that is no duration, or a negative number.
+        ValueError: The value is a negative number, or a string that is not a valid duration.
     """
     if isinstance(value, str):
         return parse_duration(value)
     if value < 0:
-        raise ValueError("a span of time is not negative")
+        raise ValueError(f"a duration must not be negative, found {value}")
     return round(value * 1e9)

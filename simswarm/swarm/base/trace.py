@@ -1,4 +1,4 @@
-"""Trace records: observations with their time and node.
+"""Trace records: the events of a run, each with its time and node.
 
 One record is (t, node, kind, fields). `t` is in nanoseconds since the swarm was up, and is printed
 in seconds with nine digits. Plots, viewer, notebooks and most checkers only read the trace.
@@ -7,8 +7,8 @@ The leader records committed changes of objects. A new leader can't know which o
 the former one recorded before it crashed, so it records them again. `DuplicateFilter` drops these
 duplicates when the records of all nodes are merged.
 
-Not here: kinds and fields (`trace_schema.py`), trace files (`runner/results/bundle.py`), the
-digest (`sim/digest.py`).
+Kinds and fields are declared in `trace_schema.py`. Trace files are written by
+`runner/results/bundle.py`, and the digest is computed in `sim/digest.py`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from simswarm.swarm.base.trace_schema import (
 
 
 class TraceRecord(msgspec.Struct, frozen=True, gc=False):
-    """One observation."""
+    """One event in the trace of a run."""
 
     t: Instant
     node: str
@@ -38,6 +38,11 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
     names: tuple[str, ...]
     """Names of the fields. Records with the same names share one tuple, to save memory."""
     values: tuple[Field, ...]
+
+    @property
+    def seconds(self) -> float:
+        """The record's timestamp in seconds since the start of the scenario."""
+        return self.t / 1e9
 
     @property
     def fields(self) -> tuple[tuple[str, Field], ...]:
@@ -48,12 +53,13 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         """Return the value of a field.
 
         Args:
-            name: a field that `docs/trace-format.md` lists.
-            default: the result if this record lacks the field. Pass it to read records of several
+            name: A field that `docs/trace-format.md` lists.
+            default: The result if the record has no such field. Pass it to read records of several
                 kinds. Without it, an absent field of the record's own kind gives None.
 
         Raises:
-            LookupError: the record's kind has no such field; with a default, no kind has.
+            LookupError: The record's kind doesn't declare the field or, with a default, no kind
+                declares it.
         """
         names = self.names
         if name in names:
@@ -64,7 +70,10 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         return default if has_default else None
 
     def line(self) -> bytes:
-        """Return the record as a JSON object without a newline; `t` in seconds, nine digits."""
+        """Serialize the record as one line of JSON, without a trailing newline.
+
+        The timestamp `t` is written in seconds, with nine decimal places.
+        """
         seconds, rest = divmod(abs(self.t), 1_000_000_000)
         sign = "-" if self.t < 0 else ""
         head = f'{{"t":{sign}{seconds}.{rest:09d},"node":'.encode()
@@ -72,13 +81,15 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         return head + msgspec.json.encode(self.node) + b"," + body[1:]
 
 
-def record_of(
+def create_trace_record(
     t: Instant, node: str, kind: str, fields: tuple[tuple[str, Field], ...]
 ) -> TraceRecord:
-    """Create a record that shares the tuple of its field names with others.
+    """Create a trace record, after validating its kind and field names against the schema.
+
+    Records with the same field names share one tuple of names, to save memory.
 
     Raises:
-        TraceSchemaError: the kind or a field is not declared.
+        TraceSchemaError: The kind or a field is not declared.
     """
     by_name = dict(fields)
     names = check_fields(kind, tuple(by_name))
@@ -97,7 +108,7 @@ class DuplicateFilter:
         self._seen: dict[tuple[str, tuple[tuple[str, Field], ...]], None] = {}
 
     def is_duplicate(self, kind: str, fields: tuple[tuple[str, Field], ...]) -> bool:
-        """True if this record was seen before. Call it for each record, in order."""
+        """Return True if this record was seen before. Call it for each record, in order."""
         if kind == FORCED_NEW_CLUSTER or (kind == "node.manager" and ("members", ()) in fields):
             # New entries get the indexes of lost ones, or of those of an earlier swarm.
             self._index, self._seen = 0, {}

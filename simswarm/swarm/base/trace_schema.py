@@ -4,7 +4,7 @@ Writers and readers are checked against this table, because a misspelt or rename
 otherwise disable a check silently. After changing the table, run `python -m tools.trace_format` to
 update `docs/trace-format.md`.
 
-Not here: the records themselves (`trace.py`).
+The record type is defined in `trace.py`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from simswarm.swarm.base.errors import InvalidSpec
 
 
 class Kind(NamedTuple):
-    """The declaration of a kind of record."""
+    """The schema of one kind of trace record: its name, fields and description."""
 
     name: str
     fields: str
@@ -42,12 +42,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "task.message",
             "task service slot assigned state message error index",
-            "only the explanation changes, such as why a pending task can't be placed",
+            "only a task's message or error changes, such as why a pending task can't be placed",
         ),
         Kind(
             "task.removed",
             "task service slot assigned state index",
-            "the task object is gone; `state` is its last one",
+            "a task object is deleted; `state` is its last state",
         ),
         Kind(
             "node.state",
@@ -56,10 +56,16 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "disconnected",
         ),
         Kind(
-            "node.availability", "subject from to message index", "likewise: active, pause, drain"
+            "node.availability",
+            "subject from to message index",
+            "a node is created or its availability changes: active, pause, drain",
         ),
-        Kind("node.role", "subject from to message index", "likewise: worker, manager"),
-        Kind("node.removed", "subject index", "the node object is gone"),
+        Kind(
+            "node.role",
+            "subject from to message index",
+            "a node is created or its role changes: worker, manager",
+        ),
+        Kind("node.removed", "subject index", "a node object is deleted"),
         Kind(
             "service.spec",
             "service action mode replicas image index",
@@ -69,7 +75,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "service.update",
             "service from to message index",
-            "the state of its update changes: updating, paused, completed, rollback_started, "
+            "a service's update state changes: updating, paused, completed, rollback_started, "
             "rollback_paused, rollback_completed; null where there is none",
         ),
     ),
@@ -78,7 +84,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "raft.role",
             "role term leader previous_term",
             "a manager boots, or changes its role (follower, candidate, leader) or its term. "
-            "`leader` is null if it knows none; `previous_term` is null unless only the term has "
+            "`leader` is null if it is unknown; `previous_term` is null unless only the term has "
             "changed",
         ),
         Kind(
@@ -91,9 +97,9 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "raft.alone",
             "index term dropped",
-            "this manager was told to go on without the others (`--force-new-cluster`): from this "
-            "entry on the log is its own, and indexes of `committed` records may come again. "
-            "`dropped`: entries behind it that it did not know to be committed",
+            "this manager forms a new cluster on its own (`--force-new-cluster`): after this "
+            "entry its log diverges, and indexes of `committed` records may be reused. "
+            "`dropped`: the number of later entries, which were not known to be committed",
         ),
         Kind(
             "raft.timeout",
@@ -104,22 +110,27 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "raft.snapshot",
             "index term action bytes",
-            "a snapshot of the state after that entry is durable here: `made` here, or a leader's "
-            "`installed` in place of entries that this manager lacked",
+            "a snapshot up to this index is durable on this manager; it was either `made` locally "
+            "or `installed` from the leader, to replace entries that this manager was missing",
         ),
         Kind(
             "store.wedged",
             "successor",
-            "this leader has waited for 30 s for one write to be committed, and asks another "
-            "manager to lead; null where there is none",
+            "this leader has waited 30 s for a write to be committed, and transfers leadership to "
+            "another manager (null if no other manager is available)",
         ),
         Kind(
             "raft.commit",
             "index term",
-            "The leader finds that a quorum holds entries up to this one",
+            "The leader has committed the entries up to this index",
             is_full_only=True,
         ),
-        Kind("raft.apply", "index term", "A manager has applied them", is_full_only=True),
+        Kind(
+            "raft.apply",
+            "index term",
+            "A manager has applied the entries up to this index",
+            is_full_only=True,
+        ),
         Kind(
             "raft.log",
             "from terms commit compacted role term input",
@@ -134,7 +145,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "node.stopping",
             "containers",
-            "a node begins to shut down in good order, with so many running containers; "
+            "a node begins a graceful shutdown, with this number of running containers; "
             "`process.crash` follows when they are removed",
         ),
         Kind(
@@ -143,13 +154,13 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "node.manager",
             "action raft_id members",
-            "a node's manager half starts or stops while the node runs: it was promoted, demoted, "
-            "or put out of the Raft group; `members`, with start: who was in it already",
+            "a node's manager role starts or stops while the node runs: it was promoted, demoted, "
+            "or removed from the Raft group; with start, `members` lists the existing members",
         ),
         Kind(
             "agent.session",
             "manager to message",
-            "an agent's session with a manager is `open` or `closed`, and why",
+            "an agent's session with a manager is `open` or `closed`, with the reason",
         ),
         Kind(
             "secret.delivered",
@@ -157,21 +168,21 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "a node received a secret for a task of this service (empty: for a cluster volume); "
             "`sha256` is the beginning of its payload's digest",
         ),
-        Kind("secret.removed", "secret service sha256", "a node was told to forget a secret"),
+        Kind("secret.removed", "secret service sha256", "a node was instructed to delete a secret"),
         Kind("config.delivered", "config service sha256", "like `secret.delivered`, for a config"),
-        Kind("config.removed", "config service sha256", "a node was told to forget a config"),
+        Kind("config.removed", "config service sha256", "a node was instructed to delete a config"),
         Kind(
             "secret.driver",
             "secret driver service message",
             "the leader asked a secret's driver to provide it for a task of this service; "
-            "`message`: why it didn't",
+            "`message` is the error, if any",
         ),
         Kind(
             "volume.plugin",
             "volume plugin action subject message",
             "a volume plugin was asked by the leader to `create`, `delete`, `publish` or "
             "`unpublish` a cluster volume (for the node `subject`), or by a node to `mount` or "
-            "`unmount` it there; `message`: why it didn't",
+            "`unmount` it there; `message` is the error, if any",
         ),
         Kind(
             "task.unbound",
@@ -182,20 +193,22 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "task.awaits",
             "task service slot volumes",
-            "a task that is being prepared waits for these cluster volumes; empty: the wait is "
-            "over",
+            "a task that is being prepared waits for these cluster volumes; empty when the wait "
+            "ends",
         ),
         Kind(
             "task.data",
             "task service slot volumes folders unnamed",
             "a container is created that uses data of its node, which a task on another node "
-            "doesn't have: named volumes of the local driver, folders (bind mounts that it may "
-            "write to), and the targets of volumes without a name",
+            "doesn't have: named volumes of the local driver, directories (writable bind "
+            "mounts), and the targets of volumes without a name",
         ),
         Kind(
-            "volume.existing", "volume", "the node has data of this volume from before the scenario"
+            "volume.existing",
+            "volume",
+            "the node already had this volume when the scenario started",
         ),
-        Kind("node.join", "result message", "this machine gave up joining: `refused`, and why"),
+        Kind("node.join", "result message", "this node's request to join was `refused`"),
         Kind(
             "node.certificate",
             "action message",
@@ -209,7 +222,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "node.failed",
             "message",
-            "the engine runs, but can't read the swarm's files; the node takes no part until it "
+            "the engine runs, but can't read the swarm's files; the node is inactive until it "
             "has left and joined again",
         ),
         Kind("node.locked", "message", "this manager needs the unlock key"),
@@ -218,19 +231,19 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "left",
             "the root CA is being rotated; `left` nodes still have a certificate of the old one",
         ),
-        Kind("ca.signer", "message", "an external CA issued no certificate, and why"),
-        Kind("ca.waits", "message", "no CA can sign now; requests are tried again after 10 s"),
+        Kind("ca.signer", "message", "an external CA failed to issue a certificate"),
+        Kind("ca.waits", "message", "no CA can sign now; requests are retried after 10 s"),
         Kind("ca.refused", "source message", "a machine asked to join without a valid token"),
         Kind(
             "net.malformed",
             "source message",
-            "bytes arrived that are no message; they were dropped. In a simulated run that is a "
+            "a malformed message was received and dropped. In a simulated run that is a "
             "bug in simswarm, and ends the run",
         ),
         Kind(
             "net.refused",
             "source message",
-            "a message arrived that its sender may not send; it was dropped",
+            "a message was dropped because its sender is not authorized to send it",
         ),
     ),
     "containers": (
@@ -239,8 +252,8 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "task service slot image action exit_code healthy listening digest",
             "create, start, die, stop, kill, remove; `exit_code` with die; `healthy` with start: "
             "null without a health check, false until its first success; `listening` with start: "
-            "false; `digest` with start, only if the name pins none and the image isn't the first "
-            "of its tag",
+            "false; `digest` with start, only if the image name has no digest and the tag no "
+            "longer refers to its original image",
         ),
         Kind(
             "engine.network",
@@ -255,14 +268,15 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "engine.listen",
             "task service slot image listening",
-            "a running container began to accept connections, or ceased to after SIGTERM",
+            "a running container started accepting connections, or stopped accepting them after "
+            "SIGTERM",
         ),
     ),
     "faults": (
         Kind(
             "network.partition",
             "targets groups fault only",
-            "nodes of different groups (each a text, `m1,w1`) can't reach each other; `fault` "
+            "nodes of different groups (each a string, `m1,w1`) can't reach each other; `fault` "
             "names the partition. `only` lists the affected kinds of traffic, and is absent if all"
             " are affected",
         ),
@@ -276,8 +290,8 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "network.heal",
             "targets fault groups",
-            "a fault ends; all of them (of these nodes, or between these `groups`) where `fault` "
-            "is null",
+            "a fault ends; if `fault` is null, all faults of these nodes or between these `groups` "
+            "end",
         ),
         Kind(
             "network.reset",
@@ -291,52 +305,52 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "the topology has no route left between these groups of nodes; empty when all are "
             "connected again",
         ),
-        Kind("switch.crash", "targets", "a switch, or that of a rack, loses power"),
-        Kind("switch.restart", "targets", "a switch is back"),
+        Kind("switch.crash", "targets", "a switch or a rack's switch loses power"),
+        Kind("switch.restart", "targets", "a switch is running again"),
         Kind(
             "process.crash",
             "targets lose reason containers",
-            "a node stopped at once; `reason` where it halted itself; `containers` where only "
-            "dockerd died and they run on",
+            "a node stopped abruptly; `reason` is set if it halted itself, and `containers` is set "
+            "if only dockerd died and the containers keep running",
         ),
         Kind("process.boot", "targets boot", "a node boots for the first time"),
-        Kind("process.restart", "targets boot", "it boots again; `boot` counts"),
+        Kind("process.restart", "targets boot", "a node reboots; `boot` counts its boots"),
         Kind(
             "process.power",
             "targets on takes due",
-            "a machine is switched on (at `due` by the timeline; a live record is a little later),"
-            " and `process.restart` follows after `takes` (on a real host: when the node is up, "
-            "which `takes` only estimates); not `on`: it loses power before that",
+            "a machine is powered on. `due` is the scheduled time (a live run records it slightly "
+            "later), and `process.restart` follows after `takes` (only an estimate on a real "
+            "host). If `on` is false, the machine lost power before it finished booting",
         ),
         Kind("process.pause", "targets", "the process is paused"),
-        Kind("process.resume", "targets", "it continues"),
+        Kind("process.resume", "targets", "a paused process resumes"),
         Kind(
             "process.slow",
             "targets service_time",
-            "each of its steps takes `service_time` from now on",
+            "each step of the node takes `service_time` from now on",
         ),
         Kind(
             "process.late",
             "targets lateness",
-            "its timers fire late by `lateness` from now on; empty: on time",
+            "the node's timers fire late by `lateness` from now on; empty: on time",
         ),
         Kind(
             "disk.fault",
             "targets slow full error failing slower corrupt",
-            "the new state of its disk, or (`corrupt`) a durable record was damaged. Only fields "
-            "that were set are present",
+            "the new state of a node's disk, or (`corrupt`) a durable record was damaged. Only "
+            "fields that were set are present",
         ),
         Kind(
             "clock.fault",
             "targets skew drift jump",
-            "its clocks are moved; `drift` in parts per billion",
+            "a node's clocks are changed; `drift` in parts per billion",
         ),
     ),
     "messages": (
         Kind(
             "net.sent",
             "source target message size why id summary",
-            "A frame was given to the network",
+            "A frame was sent",
             is_full_only=True,
         ),
         Kind(
@@ -348,7 +362,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "net.dropped",
             "source target message size why id summary",
-            "A frame was lost, and why",
+            "A frame was lost; `why` is the reason",
             is_full_only=True,
         ),
     ),
@@ -374,23 +388,23 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "call",
             "client event method target result error duration",
-            "a client's request ended or timed out: the history of what was asked and answered; "
+            "a client's request ended or timed out: the history of requests and responses; "
             "`duration` in seconds, `error` null where it succeeded",
         ),
         Kind(
             "client.answer",
             "client request output",
-            "In hunts of Raft alone: a member has answered a client's read or write",
+            "In hunts of Raft alone: a member has responded to a client's read or write",
             is_full_only=True,
         ),
         Kind(
             "event",
             "id action targets text remark undone",
             "an event of the scenario fired (`remark` where it had less effect than asked), or was"
-            " taken back after its `for` (`undone` is true)",
+            " undone after its `for` (`undone` is true)",
         ),
         Kind("expect", "name verdict message", "an expectation was decided"),
-        Kind("invariant", "name verdict message", "an invariant was found broken"),
+        Kind("invariant", "name verdict message", "an invariant was violated"),
     ),
     "live": (
         Kind(
@@ -406,7 +420,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "live.round_trips",
             "target seconds lost",
             "before t = 0, this host has pinged another 20 times, without the scenario's "
-            "`network`: the time of each answer, and the number without one. There is one record "
+            "`network`: each round-trip time, and the number of lost pings. There is one record "
             "for each pair of machines, and for each machine with several hosts",
         ),
         Kind(
@@ -418,7 +432,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "live.host_fault",
             "text",
             "a fault of the machine itself, when it first occurs "
-            "([live](how-to/live.md#when-the-machine-fails))",
+            "([live](reference/live.md#when-the-machine-fails))",
         ),
     ),
     "traffic": (
@@ -426,14 +440,14 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "traffic.state",
             "flow service state message cause caller callee failed duration age",
             "an outage of a flow begins or reaches another pair of `caller` and `callee` "
-            "(`failing`, with the error as `message`), or none has failed for 5 s (`ok`, with the "
-            "number of failures and their span in seconds). `age`: the seconds since that really "
-            "happened",
+            "(`failing`, with the error as `message`), or no request has failed for 5 s (`ok`, "
+            "with the number of failures and their span in seconds). `age`: the seconds since the "
+            "change actually happened",
         ),
         Kind(
             "traffic.balancer",
             "flow action",
-            "the flow's load balancer took this node out (`drop`) or back (`restore`)",
+            "the flow's load balancer removed this node (`drop`) or added it again (`restore`)",
         ),
         Kind(
             "request.failed",
@@ -441,8 +455,9 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "duration attempts",
             "a request that entered at this node has failed, `duration` seconds after it was sent;"
             " `request` is its number. The route of its last attempt: the DNS `name`, the key of "
-            "the load `balancer`, the task's `address` and its node, and the `age` of a kept "
-            "connection in seconds. The failure began between the services `caller` (null: the "
+            "the load `balancer`, the task's `address` and its node, and the `age` of a "
+            "persistent connection in seconds. "
+            "The failure began between the services `caller` (null: the "
             "client) and `callee`",
         ),
         Kind(
@@ -462,13 +477,13 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "application.needs",
             "task service slot image name effect error",
-            "`name` didn't answer a container that needs it, which will `exit`, or fails a health "
+            "a container's dependency `name` didn't respond: it will `exit`, or fails a health "
             "check (`unhealthy`)",
         ),
         Kind(
             "connection.broken",
             "service address target cause",
-            "a client found its kept connection through this node broken",
+            "a client found its persistent connection through this node broken",
         ),
     ),
     "gossip": (
@@ -486,8 +501,8 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "gossip.unreadable",
             "source key",
-            "this node lacks the key of a message; recorded once, until it can read that source "
-            "again",
+            "this node is missing the key of a message; recorded once, until it can read that "
+            "source again",
         ),
         Kind(
             "overlay.network",
@@ -509,7 +524,7 @@ FIELDS: Mapping[str, tuple[str, ...]] = {
 """The fields of each kind."""
 ALL_FIELDS = frozenset(name for names in FIELDS.values() for name in names)
 FULL_ONLY = frozenset(kind.name for group in SCHEMA.values() for kind in group if kind.is_full_only)
-"""Kinds that only a full trace contains: one or more for every message or log entry."""
+"""The high-volume record kinds (per message or log entry), recorded only at trace level `full`."""
 COMMITTED_KINDS = frozenset(kind.name for kind in SCHEMA["committed"])
 """Kinds recorded when a log entry is applied; their last field is the entry's `index`."""
 
@@ -524,7 +539,7 @@ class TraceSchemaError(LookupError):
 
 @lru_cache(maxsize=1024)
 def check_fields(kind: str, names: tuple[str, ...]) -> tuple[str, ...]:
-    """Check that a kind is declared with these fields.
+    """Check that the trace schema declares this record kind with these field names.
 
     The cache makes a repeated check one lookup, without a Python call.
 
@@ -532,13 +547,15 @@ def check_fields(kind: str, names: tuple[str, ...]) -> tuple[str, ...]:
         The names, as a tuple that records share to save memory.
 
     Raises:
-        TraceSchemaError: the kind or a field is not declared.
+        TraceSchemaError: The kind or a field is not declared.
     """
     if kind not in FIELDS:
-        raise TraceSchemaError(f"unknown trace kind {kind!r}{_suggest(kind, FIELDS)}")
+        raise TraceSchemaError(f"unknown trace kind {kind!r}{_suggest_name(kind, FIELDS)}")
     for name in names:
         if name not in FIELDS[kind]:
-            raise TraceSchemaError(_describe_field(kind, name) + _suggest(name, FIELDS[kind]))
+            raise TraceSchemaError(
+                _format_unknown_field_error(kind, name) + _suggest_name(name, FIELDS[kind])
+            )
     return names
 
 
@@ -548,31 +565,33 @@ def explain_invalid_read(kind: str, name: str, *, has_default: bool) -> str:
         return f"{name!r} is an attribute of a trace record, not a field; use record.{name}"
     if name in ALL_FIELDS:
         hint = f"to read records of several kinds, pass a default: get({name!r}, None)"
-        return f"{_describe_field(kind, name)}; {hint}{_suggest(name, FIELDS[kind])}"
+        return (
+            f"{_format_unknown_field_error(kind, name)}; {hint}{_suggest_name(name, FIELDS[kind])}"
+        )
     if has_default:
-        return f"no trace kind has a field {name!r}{_suggest(name, ALL_FIELDS)}"
-    hint = _suggest(name, FIELDS[kind]) or _suggest(name, ALL_FIELDS)
-    return _describe_field(kind, name) + hint
+        return f"no trace kind has a field {name!r}{_suggest_name(name, ALL_FIELDS)}"
+    hint = _suggest_name(name, FIELDS[kind]) or _suggest_name(name, ALL_FIELDS)
+    return _format_unknown_field_error(kind, name) + hint
 
 
 def match_kinds(pattern: str) -> frozenset[str]:
     """Return the kinds that match a user's pattern, such as `task.*`.
 
     Raises:
-        InvalidSpec: no kind matches.
+        InvalidSpec: No kind matches.
     """
     if matches := frozenset(kind for kind in FIELDS if fnmatchcase(kind, pattern)):
         return matches
     families = sorted({kind.split(".")[0] + ".*" if "." in kind else kind for kind in FIELDS})
-    hint = _suggest(pattern, [*FIELDS, *families]) or f"; the kinds are {', '.join(families)}"
+    hint = _suggest_name(pattern, [*FIELDS, *families]) or f"; the kinds are {', '.join(families)}"
     raise InvalidSpec(f"no trace kind matches {pattern!r}{hint}")
 
 
-def _describe_field(kind: str, name: str) -> str:
+def _format_unknown_field_error(kind: str, name: str) -> str:
     declared = ", ".join(FIELDS[kind]) or "none"
     return f"trace kind {kind!r} has no field {name!r} (its fields: {declared})"
 
 
-def _suggest(name: str, known: Iterable[str]) -> str:
+def _suggest_name(name: str, known: Iterable[str]) -> str:
     closest = get_close_matches(name, sorted(known), n=1)
     return f"; did you mean {closest[0]!r}?" if closest else ""

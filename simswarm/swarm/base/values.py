@@ -4,7 +4,8 @@ Messages, effects and store objects are all `Value`s. They encode as arrays (`ar
 that the bytes don't contain field names. New fields must be added at the end, with a default.
 
 Creating one is about ten times faster than creating a frozen dataclass with slots.
-Not here: the registry of tags and the codec (`wire/codec.py`).
+
+The tag registry and the codec are in `wire/codec.py`.
 """
 
 from __future__ import annotations

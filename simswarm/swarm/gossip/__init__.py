@@ -1,4 +1,4 @@
-"""Gossip: the nodes of a swarm find out who is alive, and where each service's tasks are.
+"""Docker's gossip protocol, which provides failure detection and service discovery in a swarm.
 
-Start with `README.md`. Imports nothing but `simswarm.swarm.base`.
+Start with `README.md`. This package imports only `simswarm.swarm.base`.
 """

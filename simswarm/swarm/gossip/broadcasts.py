@@ -1,9 +1,9 @@
 """The queue of messages that wait to be gossiped, each a limited number of times.
 
 A message that was sent less often comes first, then the longest one that still fits into the
-packet, then the newest. After `retransmit_limit` packets it leaves the queue.
+packet, then the newest. After `compute_retransmit_limit` packets it leaves the queue.
 
-Messages have running numbers, which start again at 1 whenever the queue runs empty. As in
+Messages have sequence numbers, which start again at 1 whenever the queue runs empty. As in
 memberlist, a message can therefore take the place of an older one that has the same length and was
 sent equally often. The older one is lost; only an exchange of full state repairs that.
 
@@ -22,38 +22,44 @@ MessageT = TypeVar("MessageT")
 RETRANSMIT_MULTIPLIER = 4
 _PER_BYTE = 1 << 32
 _PER_TRANSMISSION = 1 << 56
-"""Weights in a message's place: transmissions count most, then size, then the running number."""
+"""Weights that pack (transmissions, -size, -sequence number) into one integer sort key."""
 _place = attrgetter("place")
 
 
-def retransmit_limit(members: int) -> int:
+def compute_retransmit_limit(members: int) -> int:
     """Return the number of packets in which a message is sent in a group of this size."""
+    # The number of decimal digits equals memberlist's ceil(log10(members + 1)).
     return RETRANSMIT_MULTIPLIER * (len(str(members)) if members else 0)
 
 
 @dataclass(slots=True, eq=False)
-class Queued(Generic[MessageT]):
-    """A message in the queue. `key`: a newer message with the same key replaces it."""
+class QueuedBroadcast(Generic[MessageT]):
+    """A message in the queue. A newer message with the same `key` replaces it."""
 
     message: MessageT
     size: int
     key: str
     place: int
-    """The message with the lowest place is sent first."""
+    """The sort key: the message with the lowest value is sent first."""
 
 
 class BroadcastQueue(Generic[MessageT]):
-    """Messages that wait to be gossiped."""
+    """A priority queue of gossip messages, each of which is sent a limited number of times."""
 
     __slots__ = ("_by_key", "_is_named", "_last_number", "waiting")
 
     def __init__(self, *, is_named: bool = False) -> None:
-        """`is_named`: find replaced messages in an index, as memberlist does for its own; it still
-        lists those that were lost. NetworkDB searches the queue itself."""
+        """Create an empty queue.
+
+        Args:
+            is_named: If True, look up the message to replace in an index by key, as memberlist does
+                for its own broadcasts; that index still lists messages that the queue has lost. If
+                False, replace only messages that are still queued, as NetworkDB does.
+        """
         self._is_named = is_named
-        self.waiting: list[Queued[MessageT]] = []
-        """Sorted by place; no two have the same."""
-        self._by_key: dict[str, Queued[MessageT]] = {}
+        self.waiting: list[QueuedBroadcast[MessageT]] = []
+        """The queued messages, sorted by `place`, which is unique."""
+        self._by_key: dict[str, QueuedBroadcast[MessageT]] = {}
         self._last_number = 0
 
     def __len__(self) -> int:
@@ -61,21 +67,30 @@ class BroadcastQueue(Generic[MessageT]):
 
     @property
     def messages(self) -> list[MessageT]:
-        """All messages, the next one first."""
+        """All queued messages, in order of priority."""
         return [queued.message for queued in self.waiting]
 
     def add(self, message: MessageT, size: int, key: str = "") -> list[MessageT]:
-        """Add a message of `size` bytes; return the older one with this key, which it replaces."""
+        """Queue a message for broadcast.
+
+        Args:
+            message: The message.
+            size: Its encoded size in bytes.
+            key: If not empty, the message replaces an older message with the same key.
+
+        Returns:
+            A list with the replaced message, or an empty list.
+        """
         self._last_number += 1
-        queued = Queued(message, size, key, -size * _PER_BYTE - self._last_number)
+        queued = QueuedBroadcast(message, size, key, -size * _PER_BYTE - self._last_number)
         replaced = self._by_key.get(key)
         if replaced is not None and not self._is_named and replaced not in self.waiting:
             replaced = None
         if replaced is not None:
-            self._vacate(replaced.place)
+            self._remove_by_sort_key(replaced.place)
             if not self.waiting:
                 self._last_number = 0
-        self.waiting.insert(self._vacate(queued.place), queued)
+        self.waiting.insert(self._remove_by_sort_key(queued.place), queued)
         if key:
             self._by_key[key] = queued
         return [] if replaced is None else [replaced.message]
@@ -83,18 +98,22 @@ class BroadcastQueue(Generic[MessageT]):
     def take(
         self, members: int, overhead: int, limit: int
     ) -> tuple[list[MessageT], list[MessageT]]:
-        """Fill one packet; return its messages, and those that have now been sent often enough.
+        """Select the messages for one packet, and count one transmission for each.
 
         Args:
-            members: the size of the group.
-            overhead: bytes that each message needs beside its own.
-            limit: the size of the packet in bytes.
+            members: The size of the group, which determines the retransmit limit.
+            overhead: The additional bytes that each message needs in the packet.
+            limit: The space available in the packet, in bytes.
+
+        Returns:
+            The messages to send, and the subset of them that reached the retransmit limit and were
+            removed from the queue.
         """
         taken: list[MessageT] = []
         finished: list[MessageT] = []
-        again: list[Queued[MessageT]] = []
-        skipped: list[Queued[MessageT]] = []
-        last_place = (retransmit_limit(members) - 1) * _PER_TRANSMISSION
+        requeued: list[QueuedBroadcast[MessageT]] = []
+        skipped: list[QueuedBroadcast[MessageT]] = []
+        last_place = (compute_retransmit_limit(members) - 1) * _PER_TRANSMISSION
         free = limit - overhead
         for queued in self.waiting:
             if queued.size > free or free <= 0:
@@ -107,17 +126,17 @@ class BroadcastQueue(Generic[MessageT]):
                 finished.append(queued.message)
                 self._by_key.pop(queued.key, None)
             else:
-                again.append(queued)
+                requeued.append(queued)
         if skipped:
-            by_place = {queued.place: queued for queued in skipped + again}
+            by_place = {queued.place: queued for queued in skipped + requeued}
             self.waiting = sorted(by_place.values(), key=_place)
         else:
-            self.waiting, self._last_number = again, 0
+            self.waiting, self._last_number = requeued, 0
         return taken, finished
 
-    def _vacate(self, place: int) -> int:
-        """Remove the message at a place, if there is one; return the index of that place."""
-        index = bisect_left(self.waiting, place, key=_place)
-        if index < len(self.waiting) and self.waiting[index].place == place:
+    def _remove_by_sort_key(self, sort_key: int) -> int:
+        """Remove the message with this sort key, if any; return the key's index in the queue."""
+        index = bisect_left(self.waiting, sort_key, key=_place)
+        if index < len(self.waiting) and self.waiting[index].place == sort_key:
             del self.waiting[index]
         return index

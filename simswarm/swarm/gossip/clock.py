@@ -1,4 +1,4 @@
-"""Lamport clocks: an order of events that needs no synchronised time.
+"""Lamport clocks, which order events without synchronized physical clocks.
 
 Source: L. Lamport, Time, clocks, and the ordering of events in a distributed system (1978);
 hashicorp/serf lamport.go.
@@ -12,7 +12,7 @@ LamportTime: TypeAlias = int
 
 
 class LamportClock:
-    """A clock that counts events, and never falls behind a time that it has seen."""
+    """A logical clock that counts local events, and stays ahead of every time it has witnessed."""
 
     __slots__ = ("time",)
 
@@ -20,7 +20,7 @@ class LamportClock:
         self.time: LamportTime = 0
 
     def tick(self) -> LamportTime:
-        """Count an event of this node, and return its time."""
+        """Increment the clock for a local event, and return the event's Lamport time."""
         self.time += 1
         return self.time
 

@@ -1,18 +1,18 @@
 """Service discovery: a node derives names, virtual IPs and open ports from the endpoint table.
 
 Every task on a network has an endpoint there, which its node gossips. From these records each node
-builds its own names for the containers that ask it, and its own load balancers:
+builds the DNS records that it serves to its containers, and its own load balancers:
 
     web, its aliases          the service's virtual IP, or all its tasks in DNSRR mode
     tasks.web                 all its tasks
     web.1.x7k…, task aliases  one task
-    virtual IP, open port     in turn to the tasks in the kernel's table (IPVS), by their weights
+    virtual IP, open port     round-robin over the tasks in the kernel's IPVS table, by weight
 
-A task that is about to stop is disabled first: its names vanish, and its weight becomes 0.
+A task that is about to stop is disabled first: its names are removed, and its weight becomes 0.
 
-As in Docker 20.10, some things go wrong:
-- A record that says *disabled* when a node first hears of it counts as enabled.
-- An alias leads to the virtual IP only if the first task on the network had it.
+These quirks of Docker 20.10 are reproduced:
+- A record that is already *disabled* when a node first receives it counts as enabled.
+- An alias resolves to the virtual IP only if the first task on the network had it.
 - A service whose published ports change has two load balancers for a while. Only one of them can
   have the virtual IP, so tasks with the new ports may get no requests (moby#41364).
 - A task that gets the address of a disabled one keeps its weight 0.
@@ -38,31 +38,39 @@ class IngressPort(Value, frozen=True):
 
 
 class Endpoint(Value, frozen=True):
-    """A container's record in the endpoint table. Without `service_id` it is no task."""
+    """A container's record in the gossiped endpoint table of one network."""
 
     id: str
+    """The endpoint's unique id."""
     network: str
+    """The id of the network."""
     name: str
+    """The container's DNS name."""
     address: str
+    """The container's IP address on the network, without a prefix length."""
     service: str = ""
+    """The name of the container's service."""
     service_id: str = ""
+    """The id of the service, or an empty string for a standalone container."""
     virtual_ip: str = ""
+    """The service's virtual IP on the network, or an empty string in DNSRR mode."""
     ports: tuple[IngressPort, ...] = ()
+    """The ports that the service publishes through the routing mesh."""
     aliases: tuple[str, ...] = ()
-    """Further names of the service."""
+    """Additional DNS names of the service."""
     task_aliases: tuple[str, ...] = ()
-    """Further names of this container."""
+    """Additional DNS names of this container."""
 
 
 class ServiceKey(NamedTuple):
-    """A service with the ports that it publishes. With other ports it is another service."""
+    """The key of a service binding: the service's id together with its published ports."""
 
     id: str
     ports: tuple[IngressPort, ...]
 
 
 class Record(NamedTuple):
-    """The answer to a look-up of a name or an address. `owner`: the service or endpoint."""
+    """The result of a forward or reverse DNS lookup, owned by a service or an endpoint."""
 
     value: str
     owner: str
@@ -70,29 +78,29 @@ class Record(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class LoadBalancer:
-    """A service on one network."""
+    """The load balancer of one service on one network."""
 
     virtual_ip: str
     endpoints: dict[str, str] = field(default_factory=dict)
-    """Addresses by endpoint."""
+    """The backend IP addresses, keyed by endpoint id."""
     disabled: set[str] = field(default_factory=set)
     weights: dict[str, int] | None = None
-    """The kernel's table: weights by address; None: the kernel doesn't know the service."""
+    """The IPVS weight of each backend address, or None if the IPVS service doesn't exist."""
     _last: str = ""
     """The address that got the last request."""
 
     @property
     def servers(self) -> list[str]:
-        """The addresses that get requests."""
+        """The backend addresses with a nonzero weight."""
         return [address for address, weight in (self.weights or {}).items() if weight]
 
     def next_server(self) -> str | None:
-        """Return the address that gets the next request, each in turn; None if there is none."""
+        """Return the next backend address in round-robin order, or None if there is none."""
         servers = self.servers
         if not servers:
             return None
-        at = servers.index(self._last) + 1 if self._last in servers else 0
-        self._last = servers[at % len(servers)]
+        index = servers.index(self._last) + 1 if self._last in servers else 0
+        self._last = servers[index % len(servers)]
         return self._last
 
 
@@ -102,21 +110,31 @@ class Binding:
 
     balancers: dict[str, LoadBalancer] = field(default_factory=dict)
     by_address: dict[str, set[str]] = field(default_factory=dict)
-    """The endpoints that have an address now: several, if addresses are given out again early."""
+    """The enabled endpoints by IP address; several if an address was reused before its removal."""
 
 
 Records: TypeAlias = dict[tuple[str, str], dict[Record, None]]
-"""By network and name, or network and address."""
+"""DNS records, keyed by (network, name) or, for reverse lookups, by (network, address)."""
 
 
 class ServiceDiscovery:
-    """The names, load balancers and published ports of one node."""
+    """One node's DNS records, load balancers and published ports, built from endpoint records.
+
+    Attributes:
+        services: The load balancers of each service, keyed by service id and published ports.
+        virtual_ips: The (network, virtual IP) pairs that this node's load balancers serve.
+        ingress: The id of the ingress network.
+    """
 
     def __init__(self, ingress: str = "ingress") -> None:
-        """`ingress`: the network over which published ports are reached. It has no names."""
+        """Create empty tables.
+
+        Args:
+            ingress: The id of the network that carries traffic to published ports. This network has
+                no DNS records.
+        """
         self.services: dict[ServiceKey, Binding] = {}
         self.virtual_ips: dict[tuple[str, str], None] = {}
-        """Networks and addresses that this node's load balancers answer to."""
         self.ingress = ingress
         self._names: Records = {}
         self._reverse: Records = {}
@@ -126,16 +144,31 @@ class ServiceDiscovery:
     # ── queries ──────────────────────────────────────────────────────────────────────────────
 
     def resolve(self, network: str, name: str) -> list[str]:
-        """Return the addresses that a container on this network gets for a name."""
-        found = self._names.get((network, name.lower()), {})
-        return list(dict.fromkeys(record.value for record in found))
+        """Return the addresses to which a name resolves, or an empty list if it is unknown.
+
+        Args:
+            network: The id of the network on which the name is looked up.
+            name: A service name, container name, alias or `tasks.<service>`; case-insensitive.
+        """
+        records = self._names.get((network, name.lower()), {})
+        return list(dict.fromkeys(record.value for record in records))
 
     def reverse(self, network: str, address: str) -> list[str]:
-        """Return the names that a reverse look-up of an address can give."""
+        """Return the container names that a reverse DNS lookup of an address can yield.
+
+        Args:
+            network: The id of the network.
+            address: An IP address on that network.
+        """
         return [record.value for record in self._reverse.get((network, address), {})]
 
     def balancer_of(self, network: str, virtual_ip: str) -> LoadBalancer | None:
-        """Return the load balancer of a virtual IP."""
+        """Return the load balancer of a virtual IP, or None if there is none with backends.
+
+        Args:
+            network: The id of the network.
+            virtual_ip: A service's virtual IP on that network.
+        """
         for binding in self.services.values():
             balancer = binding.balancers.get(network)
             if balancer is not None and balancer.virtual_ip == virtual_ip and balancer.weights:
@@ -143,9 +176,12 @@ class ServiceDiscovery:
         return None
 
     def balancer_of_port(self, published: int) -> LoadBalancer | None:
-        """Return the load balancer behind a published port; None if the port is closed.
+        """Return the load balancer behind a published port, or None if the port is closed.
 
         Each service appends a firewall rule that marks the port's packets, so the last one wins.
+
+        Args:
+            published: The published port number.
         """
         for key, binding in reversed(self.services.items()):
             balancer = binding.balancers.get(self.ingress)
@@ -155,38 +191,47 @@ class ServiceDiscovery:
         return None
 
     def endpoints_at(self, network: str, address: str) -> list[str]:
-        """Return the endpoints of services that have an address, as far as this node knows."""
+        """Return the ids of the service endpoints that have an address in this node's tables.
+
+        Args:
+            network: The id of the network.
+            address: An IP address on that network.
+        """
         return [
             id
             for binding in self.services.values()
             if network in binding.balancers
-            for id, at in binding.balancers[network].endpoints.items()
-            if at == address
+            for id, endpoint_address in binding.balancers[network].endpoints.items()
+            if endpoint_address == address
         ]
 
     @property
     def names(self) -> list[tuple[str, str]]:
-        """All networks and names that can be resolved."""
+        """All (network, name) pairs that can be resolved."""
         return list(self._names)
 
     @property
     def addresses(self) -> list[tuple[str, str]]:
-        """All networks and addresses that have a name."""
+        """All (network, address) pairs that have a reverse DNS record."""
         return list(self._reverse)
 
     @property
     def open_ports(self) -> list[IngressPort]:
-        """The published ports that this node accepts."""
+        """The published ports on which this node accepts connections."""
         return list(self._open)
 
     # ── events of the endpoint table ─────────────────────────────────────────────────────────
 
     def add(self, endpoint: Endpoint) -> None:
-        """Handle a new endpoint."""
+        """Add an endpoint's DNS records, and add it to its service's load balancer.
+
+        Args:
+            endpoint: The new record of the endpoint table.
+        """
         self._add_container_names(endpoint)
         if not endpoint.service_id:
             return
-        binding = self.services.setdefault(_key(endpoint), Binding())
+        binding = self.services.setdefault(_build_service_key(endpoint), Binding())
         balancer = binding.balancers.get(endpoint.network)
         is_first = balancer is None
         if balancer is None:
@@ -194,29 +239,37 @@ class ServiceDiscovery:
         balancer.endpoints[endpoint.id] = endpoint.address
         balancer.disabled.discard(endpoint.id)
         binding.by_address.setdefault(endpoint.address, set()).add(endpoint.id)
-        self._balance(balancer, endpoint)
-        own_names = (endpoint.service, *endpoint.aliases)
-        for name in own_names:
+        self._add_backend(balancer, endpoint)
+        service_names = (endpoint.service, *endpoint.aliases)
+        for name in service_names:
             self._add_name(endpoint.network, f"tasks.{name}", endpoint.address, endpoint.service_id)
         if is_first or not endpoint.virtual_ip:
             target = endpoint.virtual_ip or endpoint.address
-            for name in own_names:
+            for name in service_names:
                 self._add_name(endpoint.network, name, target, endpoint.service_id)
 
     def disable(self, endpoint: Endpoint) -> None:
-        """Take an endpoint out of load balancing, because its task is about to stop."""
+        """Remove a task's DNS records and set its weight to 0, because it is about to stop.
+
+        Args:
+            endpoint: The task's record. Standalone containers are ignored.
+        """
         if endpoint.service_id:
-            self._remove_from_service(endpoint, is_gone=False)
+            self._remove_service_endpoint(endpoint, is_gone=False)
 
     def remove(self, endpoint: Endpoint) -> None:
-        """Handle the removal of an endpoint."""
+        """Remove an endpoint's DNS records, and remove it from its service's load balancer.
+
+        Args:
+            endpoint: The record that was deleted from the endpoint table.
+        """
         if endpoint.service_id:
-            self._remove_from_service(endpoint, is_gone=True)
+            self._remove_service_endpoint(endpoint, is_gone=True)
         else:
             self._remove_container_names(endpoint)
 
-    def _remove_from_service(self, endpoint: Endpoint, *, is_gone: bool) -> None:
-        binding = self.services.get(_key(endpoint))
+    def _remove_service_endpoint(self, endpoint: Endpoint, *, is_gone: bool) -> None:
+        binding = self.services.get(_build_service_key(endpoint))
         balancer = None if binding is None else binding.balancers.get(endpoint.network)
         if binding is None or balancer is None or endpoint.id not in balancer.endpoints:
             return
@@ -228,35 +281,35 @@ class ServiceDiscovery:
         is_last = not balancer.endpoints
         if is_last:
             del binding.balancers[endpoint.network]
-        sharers = binding.by_address.get(endpoint.address, set())
-        sharers.discard(endpoint.id)
-        if not sharers:
+        endpoints_at_address = binding.by_address.get(endpoint.address, set())
+        endpoints_at_address.discard(endpoint.id)
+        if not endpoints_at_address:
             binding.by_address.pop(endpoint.address, None)
-            self._unbalance(balancer, endpoint, is_gone=is_gone, is_last=is_last)
+            self._remove_backend(balancer, endpoint, is_gone=is_gone, is_last=is_last)
         self._remove_container_names(endpoint)
-        if not sharers:
+        if not endpoints_at_address:
             self._remove_service_names(endpoint, is_last=is_last)
         if not binding.balancers:
-            del self.services[_key(endpoint)]
+            del self.services[_build_service_key(endpoint)]
 
     # ── the kernel's load balancing ──────────────────────────────────────────────────────────
 
-    def _balance(self, balancer: LoadBalancer, endpoint: Endpoint) -> None:
-        """Give a task its share of the requests to the virtual IP."""
+    def _add_backend(self, balancer: LoadBalancer, endpoint: Endpoint) -> None:
+        """Add a task to the IPVS table of its virtual IP, creating the table if necessary."""
         if not balancer.virtual_ip:
             return
         if balancer.weights is None:
-            place = (endpoint.network, balancer.virtual_ip)
-            if place in self.virtual_ips:
+            key = (endpoint.network, balancer.virtual_ip)
+            if key in self.virtual_ips:
                 return  # Another load balancer of the same service has the address.
-            self.virtual_ips[place] = None
+            self.virtual_ips[key] = None
             if endpoint.network == self.ingress:
                 for port in endpoint.ports:
                     self._open[port] = self._open.get(port, 0) + 1
             balancer.weights = {}
         balancer.weights.setdefault(endpoint.address, 1)
 
-    def _unbalance(
+    def _remove_backend(
         self, balancer: LoadBalancer, endpoint: Endpoint, *, is_gone: bool, is_last: bool
     ) -> None:
         if not balancer.virtual_ip:
@@ -268,7 +321,7 @@ class ServiceDiscovery:
                 balancer.weights[endpoint.address] = 0
         if is_last:
             balancer.weights = None
-            # Also if this load balancer never got them, and another one has them.
+            # Like Docker, release the virtual IP and ports even if another load balancer owns them.
             self.virtual_ips.pop((endpoint.network, balancer.virtual_ip), None)
             if endpoint.network == self.ingress:
                 for port in endpoint.ports:
@@ -282,26 +335,26 @@ class ServiceDiscovery:
     def _add_container_names(self, endpoint: Endpoint) -> None:
         if endpoint.network == self.ingress:
             return
-        place = (endpoint.network, endpoint.address)
-        self._reverse.setdefault(place, {})[Record(endpoint.name, endpoint.id)] = None
+        key = (endpoint.network, endpoint.address)
+        self._reverse.setdefault(key, {})[Record(endpoint.name, endpoint.id)] = None
         for name in (endpoint.name, *endpoint.task_aliases):
             self._add_name(endpoint.network, name, endpoint.address, endpoint.id)
 
     def _remove_container_names(self, endpoint: Endpoint) -> None:
-        place = (endpoint.network, endpoint.address)
-        _discard(self._reverse, place, Record(endpoint.name, endpoint.id))
+        key = (endpoint.network, endpoint.address)
+        _discard_record(self._reverse, key, Record(endpoint.name, endpoint.id))
         for name in (endpoint.name, *endpoint.task_aliases):
             self._remove_name(endpoint.network, name, endpoint.address, endpoint.id)
 
     def _remove_service_names(self, endpoint: Endpoint, *, is_last: bool) -> None:
-        """Remove a task's address from the service's names; with the last task, the virtual IP."""
-        own_names = (endpoint.service, *endpoint.aliases)
-        for name in own_names:
+        """Remove a task's address from DNS, and also the service's VIP if it is the last task."""
+        service_names = (endpoint.service, *endpoint.aliases)
+        for name in service_names:
             tasks = f"tasks.{name}"
             self._remove_name(endpoint.network, tasks, endpoint.address, endpoint.service_id)
         if is_last or not endpoint.virtual_ip:
             target = endpoint.virtual_ip or endpoint.address
-            for name in own_names:
+            for name in service_names:
                 self._remove_name(endpoint.network, name, target, endpoint.service_id)
 
     def _add_name(self, network: str, name: str, address: str, owner: str) -> None:
@@ -309,16 +362,16 @@ class ServiceDiscovery:
             self._names.setdefault((network, name.lower()), {})[Record(address, owner)] = None
 
     def _remove_name(self, network: str, name: str, address: str, owner: str) -> None:
-        _discard(self._names, (network, name.lower()), Record(address, owner))
+        _discard_record(self._names, (network, name.lower()), Record(address, owner))
 
 
-def _key(endpoint: Endpoint) -> ServiceKey:
+def _build_service_key(endpoint: Endpoint) -> ServiceKey:
     return ServiceKey(endpoint.service_id, endpoint.ports)
 
 
-def _discard(records: Records, place: tuple[str, str], record: Record) -> None:
-    found = records.get(place)
-    if found is not None:
-        found.pop(record, None)
-        if not found:
-            del records[place]
+def _discard_record(records: Records, key: tuple[str, str], record: Record) -> None:
+    matches = records.get(key)
+    if matches is not None:
+        matches.pop(record, None)
+        if not matches:
+            del records[key]

@@ -1,21 +1,21 @@
-"""The members of a gossip group, as one of them sees them (SWIM with the rules of Lifeguard).
+"""One node's view of the membership of a gossip group (SWIM with the Lifeguard extensions).
 
         alive, higher incarnation
       ┌────────────────────────────┐
       v                            │
-    alive ──> suspect ──> dead ────┘        left: dead by its own word
+    alive ──> suspect ──> dead ────┘        left: the member declared itself dead
                suspicion times out
 
 Only a member itself raises its incarnation: it refutes a false suspicion by an alive message with a
 higher one. Of two messages with the same incarnation, dead beats suspect, and suspect beats alive.
 
 Invariants:
-    I1. A member never believes that it is itself suspect or dead, unless it has left.
-    I2. A member that is told that another is dead by an exchange of state suspects it first, so
-        that it can still refute.
+    I1. A member never marks itself as suspect or dead, unless it has left.
+    I2. A member that a state exchange reports as dead is only marked as suspect, so that it can
+        still refute the report.
 
 Source: A. Das, I. Gupta, A. Motivala, SWIM (2002), 4.2; hashicorp/memberlist v0.4.0 state.go.
-Not here: finding out who is dead (`probe`).
+Failure detection is implemented in `probe.py`.
 """
 
 from __future__ import annotations
@@ -32,11 +32,18 @@ from simswarm.swarm.gossip.broadcasts import BroadcastQueue
 from simswarm.swarm.gossip.timing import DEAD_GOSSIP_TIME, DOCKER, Health, Suspicion, Tuning
 
 PROTOCOL = 5
-"""The newest version of the protocol that members of today speak."""
+"""The highest memberlist protocol version that current members support."""
 
 
 class MemberState(IntEnum):
-    """The state of a member, as another member sees it."""
+    """The state of a member, as another member sees it.
+
+    Attributes:
+        ALIVE: The member is considered healthy.
+        SUSPECT: The member failed a probe, and is declared dead unless it refutes that in time.
+        DEAD: The suspicion of the member timed out.
+        LEFT: The member left the group gracefully.
+    """
 
     ALIVE = 0
     SUSPECT = 1
@@ -48,7 +55,7 @@ _ALIVE, _SUSPECT, _DEAD, _LEFT = MemberState
 
 
 class Alive(Value, frozen=True, tag=1):
-    """The member is alive, and reachable at this address."""
+    """A message stating that a member is alive and reachable at this address."""
 
     member: str
     address: str
@@ -57,7 +64,7 @@ class Alive(Value, frozen=True, tag=1):
 
 
 class Suspect(Value, frozen=True, tag=2):
-    """`accuser` got no answer from the member."""
+    """A message stating that `accuser` suspects a member of having failed."""
 
     member: str
     incarnation: int
@@ -65,7 +72,7 @@ class Suspect(Value, frozen=True, tag=2):
 
 
 class Dead(Value, frozen=True, tag=3):
-    """`accuser` has declared the member dead; if it is the member itself, it has left."""
+    """A message in which `accuser` declares a member dead. A member that leaves accuses itself."""
 
     member: str
     incarnation: int
@@ -76,7 +83,7 @@ MemberMessage: TypeAlias = Alive | Suspect | Dead
 
 
 class MemberRecord(Value, frozen=True):
-    """A member's state, as members exchange it."""
+    """A member's state, as it is sent in a push/pull exchange."""
 
     member: str
     address: str
@@ -95,7 +102,7 @@ class Member:
     incarnation: int = 0
     state: MemberState = _DEAD
     changed: Instant | None = None
-    """The time of the last change of state; None: never alive."""
+    """The time of the last state change, or None if the member has never been alive."""
 
     @property
     def is_gone(self) -> bool:
@@ -104,14 +111,27 @@ class Member:
 
 
 class MemberObserver(Protocol):
-    """Follows members as they come and go."""
+    """The callback interface for changes in group membership."""
 
     def on_member(self, member: Member, *, was_gone: bool) -> None:
-        """Handle a change of a member's state. `was_gone`: it was unknown, dead or had left."""
+        """Handle a change of a member's state.
+
+        Args:
+            member: The member, with its `name`, `address`, `incarnation` and new `state`.
+            was_gone: True if the member was previously unknown, dead or had left.
+        """
 
 
 class MemberList:
-    """The members that one member knows, itself included."""
+    """One node's SWIM membership list, which includes the node itself.
+
+    Attributes:
+        name: The name of the local member.
+        tuning: The settings of the failure detector.
+        members: All known members, by name.
+        health: The local health score (Lifeguard).
+        has_left: True once `leave` has been called.
+    """
 
     def __init__(
         self,
@@ -122,6 +142,16 @@ class MemberList:
         now: Instant,
         tuning: Tuning = DOCKER,
     ) -> None:
+        """Create a list that contains only the local member.
+
+        Args:
+            name: The local member's unique name.
+            address: The local member's address.
+            entropy: The source of randomness for the probe order.
+            observer: The observer that is notified of every state change.
+            now: The current time in nanoseconds.
+            tuning: The settings of the failure detector; Docker's by default.
+        """
         self.name, self.tuning = name, tuning
         self.members: dict[str, Member] = {}
         self.probe_order: list[Member] = []
@@ -138,10 +168,15 @@ class MemberList:
         self._own_incarnation = 1
         self._position = 0
         """The position in `probe_order` of the next member to probe."""
-        self._admit(Alive(name, address, 1), now)
+        self._mark_alive(Alive(name, address, 1), now)
 
     def receive(self, message: MemberMessage, now: Instant) -> None:
-        """Handle a gossiped message."""
+        """Handle a gossiped membership message.
+
+        Args:
+            message: An `Alive`, `Suspect` or `Dead` message.
+            now: The current time in nanoseconds.
+        """
         match message:
             case Alive():
                 self.on_alive(message, now)
@@ -151,7 +186,12 @@ class MemberList:
                 self.on_dead(message, now)
 
     def merge(self, records: Iterable[MemberRecord], now: Instant) -> None:
-        """Handle the state of another member, which was exchanged for our own."""
+        """Merge another node's membership list, received in a push/pull exchange.
+
+        Args:
+            records: The result of the other node's `records`.
+            now: The current time in nanoseconds.
+        """
         for record in records:
             name, incarnation = record.member, record.incarnation
             if record.state is _ALIVE:
@@ -164,24 +204,36 @@ class MemberList:
                 self.on_suspect(Suspect(name, incarnation, self.name), now)
 
     def assume_alive(self, members: Iterable[Alive], now: Instant) -> None:
-        """Add the members of a group that has been quiet for long; nothing is left to gossip."""
+        """Add the members of an already converged group, and clear the broadcast queue.
+
+        Args:
+            members: An `Alive` message for each member. Known members are skipped.
+            now: The current time in nanoseconds.
+        """
         for alive in members:
             if alive.member not in self.members:
-                member = self._add(alive)
+                member = self._add_member(alive)
                 member.incarnation, member.state, member.changed = alive.incarnation, _ALIVE, now
                 self._observer.on_member(member, was_gone=True)
         self.broadcasts = BroadcastQueue(is_named=True)
         self.start_probe_round(now)
 
     def records(self) -> tuple[MemberRecord, ...]:
-        """Return the state of all members, for an exchange."""
+        """Return the state of all members, to be sent in a push/pull exchange."""
         return tuple(
-            MemberRecord(one.name, one.address, one.incarnation, one.state, one.protocol)
-            for one in self.probe_order
+            MemberRecord(
+                member.name, member.address, member.incarnation, member.state, member.protocol
+            )
+            for member in self.probe_order
         )
 
     def on_alive(self, message: Alive, now: Instant) -> None:
-        """Handle the news that a member is alive."""
+        """Handle a message that a member is alive.
+
+        Args:
+            message: The message. It is ignored if its incarnation is outdated.
+            now: The current time in nanoseconds.
+        """
         member = self.members.get(message.member)
         if member and message.incarnation <= member.incarnation and member.state is not _LEFT:
             return  # Most messages are repeats.
@@ -189,41 +241,51 @@ class MemberList:
         if is_self and self.has_left:
             return
         if member is None:
-            member = self._add(message)
+            member = self._add_member(message)
         elif member.address != message.address and member.state is not _LEFT:
-            return  # two members have this name
+            return  # Name conflict: a member at another address has the same name.
         has_moved = member.address != message.address
         if is_self:
             if message.incarnation > member.incarnation:
-                self._refute(member, message.incarnation)
+                self._refute_accusation(member, message.incarnation)
         elif message.incarnation > member.incarnation or has_moved:
-            self._admit(message, now)
+            self._mark_alive(message, now)
 
     def on_suspect(self, message: Suspect, now: Instant) -> None:
-        """Handle the news that a member doesn't answer."""
+        """Start or confirm the suspicion of a member, or refute it if it concerns this node.
+
+        Args:
+            message: The message. It is ignored if its incarnation is outdated.
+            now: The current time in nanoseconds.
+        """
         member = self.members.get(message.member)
         if member is None or message.incarnation < member.incarnation:
             return
         suspicion = self._suspicions.get(message.member)
         if suspicion is not None:
             if suspicion.confirm(message.accuser):
-                self._broadcast(message)
-                self._update_deadline()
+                self._queue_broadcast(message)
+                self._update_suspicion_deadline()
         elif member.state is not _ALIVE:
             return
         elif message.member == self.name:
-            self._refute(member, message.incarnation)
+            self._refute_accusation(member, message.incarnation)
         else:
-            self._broadcast(message)
+            self._queue_broadcast(message)
             self._suspicions[member.name] = Suspicion(
                 message.accuser, len(self.members), now, self.tuning
             )
-            self._update_deadline()
+            self._update_suspicion_deadline()
             member.incarnation, member.state, member.changed = message.incarnation, _SUSPECT, now
             self._observer.on_member(member, was_gone=False)
 
     def on_dead(self, message: Dead, now: Instant) -> None:
-        """Handle the news that a member is dead or has left."""
+        """Mark a member as dead or left, or refute the message if it wrongly concerns this node.
+
+        Args:
+            message: The message. It is ignored if its incarnation is outdated.
+            now: The current time in nanoseconds.
+        """
         member = self.members.get(message.member)
         if member is None or message.incarnation < member.incarnation:
             return
@@ -231,30 +293,42 @@ class MemberList:
             return
         self._end_suspicion(message.member)
         if message.member == self.name and not self.has_left:
-            self._refute(member, message.incarnation)
+            self._refute_accusation(member, message.incarnation)
             return
-        self._broadcast(message)
+        self._queue_broadcast(message)
         has_left = message.accuser == message.member
         member.incarnation, member.changed = message.incarnation, now
         member.state = _LEFT if has_left else _DEAD
         self._observer.on_member(member, was_gone=False)
 
     def expire(self, now: Instant) -> None:
-        """Declare the members dead whose suspicion has timed out."""
+        """Declare dead all members whose suspicion has timed out.
+
+        Args:
+            now: The current time in nanoseconds.
+        """
         if self.deadline is None or now < self.deadline:
             return
-        due = [name for name, one in self._suspicions.items() if one.deadline <= now]
+        due = [name for name, suspicion in self._suspicions.items() if suspicion.deadline <= now]
         for name in sorted(due, key=lambda name: self._suspicions[name].deadline):
             self.on_dead(Dead(name, self.members[name].incarnation, self.name), now)
 
     def leave(self, now: Instant) -> None:
-        """Tell the others that this member leaves."""
+        """Mark the local member as left, and queue a broadcast of its departure.
+
+        Args:
+            now: The current time in nanoseconds.
+        """
         if not self.has_left:
             self.has_left = True
             self.on_dead(Dead(self.name, self.members[self.name].incarnation, self.name), now)
 
     def start_probe_round(self, now: Instant) -> None:
-        """Forget members that have been dead for long, and shuffle the others."""
+        """Remove members that died or left more than 30 s ago, and shuffle the probe order.
+
+        Args:
+            now: The current time in nanoseconds.
+        """
         for member in list(self.members.values()):
             changed = member.changed
             if member.is_gone and (changed is None or now - changed > DEAD_GOSSIP_TIME):
@@ -263,9 +337,17 @@ class MemberList:
         self._entropy.shuffle(self.probe_order)
 
     def next_to_probe(self, now: Instant) -> Member | None:
-        """Return the next member to probe; after the last one a new round begins."""
+        """Return the next member to probe, or None if all other members are dead or have left.
+
+        A new round begins after the last member in the probe order.
+
+        Args:
+            now: The current time in nanoseconds.
+        """
         if not self.tuning.probes_in_rounds:
-            others = [one for one in self.probe_order if one.name != self.name and not one.is_gone]
+            others = [
+                peer for peer in self.probe_order if peer.name != self.name and not peer.is_gone
+            ]
             return self._entropy.choice(others) if others else None
         for _ in range(len(self.probe_order) + 1):
             if self._position >= len(self.probe_order):
@@ -278,20 +360,21 @@ class MemberList:
                 return member
         return None
 
-    def _add(self, message: Alive) -> Member:
+    def _add_member(self, message: Alive) -> Member:
         member = Member(message.member, message.address, message.protocol)
         self.members[member.name] = member
         self.probe_order.append(member)
+        # Like memberlist, swap the new member into a random position of the probe order.
         other = self._entropy.integer(0, max(len(self.probe_order) - 2, 0))
         order = self.probe_order
         order[other], order[-1] = order[-1], order[other]
         return member
 
-    def _admit(self, message: Alive, now: Instant) -> None:
-        """Take a member's word that it is alive."""
-        member = self.members.get(message.member) or self._add(message)
+    def _mark_alive(self, message: Alive, now: Instant) -> None:
+        """Accept an `Alive` message: end any suspicion, rebroadcast it, and update the member."""
+        member = self.members.get(message.member) or self._add_member(message)
         self._end_suspicion(message.member)
-        self._broadcast(message)
+        self._queue_broadcast(message)
         was_gone = member.is_gone
         member.address, member.protocol = message.address, message.protocol
         member.incarnation = message.incarnation
@@ -301,27 +384,27 @@ class MemberList:
 
     def _end_suspicion(self, name: str) -> None:
         if self._suspicions.pop(name, None) is not None:
-            self._update_deadline()
+            self._update_suspicion_deadline()
 
-    def _update_deadline(self) -> None:
+    def _update_suspicion_deadline(self) -> None:
         deadlines = [suspicion.deadline for suspicion in self._suspicions.values()]
         self.deadline = min(deadlines, default=None)
 
-    def _refute(self, me: Member, accused: int) -> None:
-        """Contradict a message about this member by a higher incarnation."""
-        self._own_incarnation = max(self._own_incarnation, accused) + 1
+    def _refute_accusation(self, me: Member, accused_incarnation: int) -> None:
+        """Refute a message about the local member by broadcasting a higher incarnation."""
+        self._own_incarnation = max(self._own_incarnation, accused_incarnation) + 1
         me.incarnation = self._own_incarnation
         self.health.change(1)
         alive = Alive(me.name, me.address, me.incarnation, me.protocol)
-        # memberlist files it under the address: the first refutation doesn't replace an older alive
-        # message that is still queued.
-        self.broadcasts.add(alive, message_size(alive), me.address)
+        # memberlist keys a refutation by address instead of name, so the first refutation doesn't
+        # replace an older alive message that is still queued.
+        self.broadcasts.add(alive, compute_message_size(alive), me.address)
 
-    def _broadcast(self, message: MemberMessage) -> None:
-        self.broadcasts.add(message, message_size(message), message.member)
+    def _queue_broadcast(self, message: MemberMessage) -> None:
+        self.broadcasts.add(message, compute_message_size(message), message.member)
 
 
-def message_size(message: MemberMessage) -> int:
+def compute_message_size(message: MemberMessage) -> int:
     """Return the length of the message in bytes (msgpack, as memberlist encodes it)."""
     if isinstance(message, Alive):
         return 68 + len(message.member)

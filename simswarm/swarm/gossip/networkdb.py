@@ -1,4 +1,4 @@
-"""NetworkDB: tables of each network, spread by gossip to the nodes that take part in it.
+"""NetworkDB: eventually consistent tables that are gossiped among the nodes of each network.
 
 A node owns the entries that it creates. Every entry has a Lamport time, and the newest one wins. A
 deleted entry stays as a tombstone for half an hour, so that an old message can't bring it back.
@@ -6,19 +6,19 @@ deleted entry stays as a tombstone for half an hour, so that an old message can'
     create, update, delete ──> queue of the network ──gossip──> peers of the network, who pass it on
     every 30 s, and after joining a network: bulk sync of all entries with a peer
 
-What a node doesn't learn by gossip, because datagrams were lost, it learns by a bulk sync.
+Bulk syncs repair the updates that a node missed because gossip datagrams were lost.
 
 Invariants:
     I1. A node changes an entry only for a message with a higher Lamport time.
-    I2. It keeps entries only of networks that it takes part in, apart from those that it created
+    I2. It keeps entries only of networks that it has joined, apart from those that it created
         itself.
-    I3. When a node dies or leaves, its entries vanish. When it leaves a network, its entries there
-        become tombstones.
+    I3. When a node dies or leaves, its entries are erased. When it leaves a network, its entries
+        there become tombstones.
 
 Source: libnetwork networkdb (as in Docker 20.10.24): networkdb.go, delegate.go, event_delegate.go,
 nodemgmt.go, cluster.go.
-Not here: which members are alive (`memberlist`), when to gossip and sync (`agent`), and the keys
-(`keyring`).
+Membership is implemented in `memberlist.py`, the scheduling of gossip and syncs in `agent.py`, and
+the keys in `keyring.py`.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ from simswarm.swarm.gossip.keyring import NO_KEY, KeyTag
 SWEEP_PERIOD: Duration = 5 * SECOND
 TOMBSTONE_LIFE: Duration = 30 * MINUTE
 ATTACHMENT_LIFE: Duration = TOMBSTONE_LIFE + 5 * SWEEP_PERIOD
-"""A node's leave of a network is remembered for longer than its tombstones there."""
+"""The time to retain the record that a node left a network; longer than a tombstone's life."""
 NODE_SWEEP_PERIOD: Duration = 2 * HOUR
 NODE_LIFE: Duration = 24 * HOUR
-"""A node that failed or left is remembered for this long."""
+"""The retention time of the record of a node that failed or left."""
 MAX_QUEUED_BY_SYNC = 500
-"""With more messages in the queue, those that came by bulk sync aren't passed on."""
+"""The queue length above which events received in a bulk sync aren't rebroadcast."""
 
 
 class Change(IntEnum):
@@ -58,7 +58,13 @@ _CREATE, _, _DELETE = Change
 
 
 class Key(NamedTuple):
-    """The place of an entry."""
+    """The full key of a NetworkDB entry.
+
+    Attributes:
+        network: The id of the network.
+        table: The name of the table, such as `endpoint_table`.
+        key: The entry's key within the table.
+    """
 
     network: str
     table: str
@@ -66,7 +72,7 @@ class Key(NamedTuple):
 
 
 class NodeEvent(Value, frozen=True, tag=4):
-    """A node has joined the gossip group, or leaves it."""
+    """A message stating that a node has joined or left the gossip group."""
 
     node: str
     leaves: bool
@@ -74,7 +80,7 @@ class NodeEvent(Value, frozen=True, tag=4):
 
 
 class NetworkEvent(Value, frozen=True, tag=5):
-    """A node takes part in a network, or leaves it."""
+    """A message stating that a node has joined or left a network."""
 
     node: str
     network: str
@@ -83,7 +89,7 @@ class NetworkEvent(Value, frozen=True, tag=5):
 
 
 class TableEvent(Value, frozen=True, tag=6):
-    """An entry has changed. `residual`: seconds for which a tombstone is still kept."""
+    """A change to a table entry. `residual` is a tombstone's remaining lifetime in seconds."""
 
     change: Change
     owner: str
@@ -99,7 +105,7 @@ GossipEvent: TypeAlias = NodeEvent | NetworkEvent | TableEvent
 
 
 class BulkSync(Value, frozen=True, tag=39):
-    """All entries of some networks. The receiver answers with its own, unless this is an answer."""
+    """A message with all table entries of the listed networks, used as request and as response."""
 
     node: str
     time: LamportTime
@@ -110,7 +116,7 @@ class BulkSync(Value, frozen=True, tag=39):
 
 
 class NetworkState(Value, frozen=True):
-    """A node's clock, and which nodes take part in which networks, as two members exchange it."""
+    """A node's Lamport time and all known network attachments, for a push/pull exchange."""
 
     node: str
     time: LamportTime
@@ -134,17 +140,17 @@ class GossipNode:
     state: NodeState = NodeState.ACTIVE
     time: LamportTime = 0
     remaining: Duration = 0
-    """The time until it is forgotten, if it isn't active."""
+    """The time until this record is removed, if the node isn't active."""
 
 
 @dataclass(slots=True, eq=False)
 class Attachment:
-    """A node's part in a network."""
+    """A node's membership in a network."""
 
     time: LamportTime
     leaves: bool = False
     remaining: Duration = 0
-    """The time until the leave is forgotten."""
+    """The time until this record is removed, if the node has left the network."""
     in_sync: bool = False
     """True if this node has synced with the network's peers since it joined."""
 
@@ -161,42 +167,72 @@ class Entry(Value, frozen=True):
 
 
 class TableObserver(Protocol):
-    """Follows the tables and nodes as other nodes change them."""
+    """The callback interface for changes to a `NetworkDB`."""
 
-    def on_entry(self, change: Change, place: Key, value: str) -> None:
-        """Handle a change that another node has made. The node's own changes aren't reported."""
+    def on_entry(self, change: Change, entry_key: Key, value: str) -> None:
+        """Handle a change to an entry. Local `create`, `update` and `delete` calls aren't reported.
+
+        Args:
+            change: `CREATE`, `UPDATE` or `DELETE`.
+            entry_key: The key of the entry.
+            value: The entry's value; for a deletion, its last value.
+        """
 
     def on_node(self, address: str, *, is_up: bool) -> None:
-        """Handle a node that came, or one that is gone."""
+        """Handle a node that has joined the group, or has failed or left.
+
+        Args:
+            address: The node's address.
+            is_up: True if the node has joined or recovered, False if it has failed or left.
+        """
 
 
 class InvalidOperation(Exception):
-    """The operation isn't possible in this state."""
+    """Raised if a NetworkDB operation isn't valid in the current state of its entry or network."""
 
 
 class NetworkDB:
-    """The tables and networks that one node knows."""
+    """One node's replica of libnetwork's NetworkDB, a gossiped key-value store for each network.
+
+    This class only updates its state and queues events. `GossipAgent` sends them.
+
+    Attributes:
+        name: The name of the local node.
+        nodes: All known nodes by name, including those that recently failed or left.
+        entries: All entries by `Key`, including tombstones.
+        network_clock: The Lamport clock for node and network events.
+        table_clock: The Lamport clock for table events.
+        node_queue: The node events that are waiting to be gossiped.
+        network_queue: The network events that are waiting to be gossiped.
+    """
 
     def __init__(self, name: str, address: str, observer: TableObserver) -> None:
+        """Create an empty database.
+
+        Args:
+            name: The local node's unique name.
+            address: The local node's address.
+            observer: The observer that is notified of changes to entries and nodes.
+        """
         self.name = name
         self.nodes: dict[str, GossipNode] = {name: GossipNode(name, address)}
         self.attachments: dict[str, dict[str, Attachment]] = {}
-        """By node and network."""
+        """The network memberships, by node name and then by network."""
         self.peers: dict[str, list[str]] = {}
-        """The nodes that take part in each network, itself included."""
+        """The names of the nodes that have joined each network, including this node."""
         self.entries: dict[Key, Entry] = {}
         self.network_clock, self.table_clock = LamportClock(), LamportClock()
         self.node_queue: BroadcastQueue[NodeEvent] = BroadcastQueue()
         self.network_queue: BroadcastQueue[NetworkEvent] = BroadcastQueue()
         self.table_queues: dict[str, BroadcastQueue[TableEvent]] = {}
-        """By network that this node takes part in, or has recently left."""
+        """The table events to gossip, for each network that this node is on or recently left."""
         self._observer = observer
         self._addresses = {address}
         """The addresses of all nodes that were ever known."""
         self.active_nodes = 1
-        """The number of nodes that are alive, with this one."""
+        """The number of active nodes, including this node."""
         self.has_failed = False
-        """True if a node has failed and isn't forgotten yet."""
+        """True if any node in `nodes` is marked as failed."""
         self.needs_sweep = False
         """True if there are tombstones, or nodes that have left a network."""
 
@@ -208,7 +244,12 @@ class NetworkDB:
     # ── members of the group ─────────────────────────────────────────────────────────────────
 
     def on_member_up(self, name: str, address: str) -> None:
-        """Handle a member that is new or back."""
+        """Handle a member that has joined the group or recovered.
+
+        Args:
+            name: The member's name.
+            address: The member's address. An earlier node at this address is marked as left.
+        """
         self._observer.on_node(address, is_up=True)
         node = self.nodes.get(name)
         if node is not None and node.state is not NodeState.ACTIVE:
@@ -223,28 +264,35 @@ class NetworkDB:
         self._addresses.add(address)
         # A restarted daemon has a new name at its old address.
         for state in (NodeState.ACTIVE, NodeState.FAILED, NodeState.LEFT):
-            old = self._at(address, state, name)
+            old = self._find_node_by_address(address, state, name)
             if old is not None:
-                self._retire(old, NodeState.LEFT)
+                self._deactivate_node(old, NodeState.LEFT)
                 break
         self.nodes[name] = GossipNode(name, address)
         self._count_nodes()
 
     def on_member_down(self, name: str, address: str) -> None:
-        """Handle a member that is dead or has left."""
+        """Mark a node as failed, and remove its network attachments and entries.
+
+        Args:
+            name: The name of the member that is dead or has left.
+            address: The member's address.
+        """
         self._observer.on_node(address, is_up=False)
         node = self.nodes.get(name)
         if node is not None and node.state is NodeState.ACTIVE:
-            self._retire(node, NodeState.FAILED)
+            self._deactivate_node(node, NodeState.FAILED)
 
-    def _at(self, address: str, state: NodeState, other_than: str) -> GossipNode | None:
+    def _find_node_by_address(
+        self, address: str, state: NodeState, other_than: str
+    ) -> GossipNode | None:
         for node in self.nodes.values():
             if node.address == address and node.state is state and node.name != other_than:
                 return node
         return None
 
-    def _retire(self, node: GossipNode, state: NodeState) -> None:
-        """Forget the networks and entries of a node that failed or left."""
+    def _deactivate_node(self, node: GossipNode, state: NodeState) -> None:
+        """Remove the network attachments and table entries of a node that failed or left."""
         if node.state is state:
             return
         node.state = state
@@ -254,24 +302,37 @@ class NetworkDB:
             if node.name in peers:
                 peers.remove(node.name)
         self.attachments.pop(node.name, None)
-        for place, entry in self._sorted_entries():
+        for entry_key, entry in self._sorted_entries():
             if entry.owner == node.name:
-                self._drop(place, entry)
+                self._drop_entry(entry_key, entry)
 
     # ── received messages ────────────────────────────────────────────────────────────────────
 
     def receive(self, event: GossipEvent) -> None:
-        """Handle a gossiped event, and pass it on if it is news."""
+        """Handle a gossiped event, and queue it for rebroadcast if it is new.
+
+        Args:
+            event: A `NodeEvent`, `NetworkEvent` or `TableEvent`.
+        """
         if isinstance(event, NetworkEvent):
             if self._on_network_event(event):
                 self._queue_network_event(event)
         elif isinstance(event, TableEvent):
             self.on_table_event(event)
         elif self._on_node_event(event):
-            self.node_queue.add(event, event_size(event))
+            self.node_queue.add(event, compute_event_size(event))
 
     def on_table_event(self, event: TableEvent, by_sync: bool = False) -> bool:
-        """Handle a change of an entry; False if it is a repeat. `by_sync`: it came with a sync."""
+        """Apply another node's change to an entry, and queue it for rebroadcast if appropriate.
+
+        Args:
+            event: The change.
+            by_sync: True if the event arrived in a bulk sync rather than by gossip.
+
+        Returns:
+            False if the event is this node's own, or not newer than the stored entry; otherwise
+            True.
+        """
         if event.owner == self.name:
             return False
         time = event.time
@@ -281,7 +342,7 @@ class NetworkDB:
         known = self.entries.get((event.network, event.table, event.key))  # type: ignore[call-overload]
         if known is not None and known.time >= time:
             return False
-        if self._store(event, is_known=known is not None, by_sync=by_sync) and (
+        if self._store_table_event(event, is_known=known is not None, by_sync=by_sync) and (
             not by_sync or len(self.table_queues[event.network]) <= MAX_QUEUED_BY_SYNC
         ):
             self._queue_table_event(event)
@@ -295,7 +356,7 @@ class NetworkDB:
         node.time = event.time
         if node.state is not NodeState.ACTIVE or not event.leaves:
             return False
-        self._retire(node, NodeState.LEFT)
+        self._deactivate_node(node, NodeState.LEFT)
         return True
 
     def _on_network_event(self, event: NetworkEvent) -> bool:
@@ -311,7 +372,7 @@ class NetworkDB:
             if event.leaves:
                 self.needs_sweep = True
                 attachment.remaining = ATTACHMENT_LIFE
-                self._mark_deleted(event.network, event.node)
+                self._mark_entries_deleted(event.network, event.node)
                 self._remove_peer(event.network, event.node)
             else:
                 self._add_peer(event.network, event.node)
@@ -323,13 +384,13 @@ class NetworkDB:
         self.peers.setdefault(event.network, []).append(event.node)
         return True
 
-    def _store(self, event: TableEvent, *, is_known: bool, by_sync: bool) -> bool:
-        """Store an event that is news; return True if it is to be passed on."""
+    def _store_table_event(self, event: TableEvent, *, is_known: bool, by_sync: bool) -> bool:
+        """Store a new table event; return True if it should be rebroadcast."""
         mine = self.attachments.get(self.name, {}).get(event.network)
         theirs = self.attachments.get(event.owner, {}).get(event.network)
         if mine is None or mine.leaves or theirs is None or theirs.leaves:
             return False
-        place = Key(event.network, event.table, event.key)
+        entry_key = Key(event.network, event.table, event.key)
         is_deleted = event.change is _DELETE
         if is_deleted and not is_known and not by_sync:
             return False  # The message may be older than a tombstone that was already removed.
@@ -337,14 +398,22 @@ class NetworkDB:
         remaining = event.residual * SECOND
         if is_deleted and not remaining:
             remaining = TOMBSTONE_LIFE
-        self.entries[place] = Entry(event.owner, event.time, event.value, is_deleted, remaining)
+        self.entries[entry_key] = Entry(event.owner, event.time, event.value, is_deleted, remaining)
         if is_deleted and not is_known:
+            # Like libnetwork, don't rebroadcast a tombstone that is close to expiry.
             return mine.in_sync and remaining > TOMBSTONE_LIFE // 6
-        self._observer.on_entry(event.change, place, event.value)
+        self._observer.on_entry(event.change, entry_key, event.value)
         return mine.in_sync
 
     def on_bulk_sync(self, sync: BulkSync) -> BulkSync | None:
-        """Handle the entries of another node; return ours if it wants them."""
+        """Merge the entries that another node sent in a bulk sync.
+
+        Args:
+            sync: The request or response that was received.
+
+        Returns:
+            The response to send, or None if `sync` is a response or its sender isn't active.
+        """
         if sync.time:
             self.table_clock.witness(sync.time)
         for event in sync.entries:
@@ -354,9 +423,13 @@ class NetworkDB:
     def bulk_sync(
         self, node: str, networks: Iterable[str] | None = None, *, is_reply: bool = False
     ) -> BulkSync | None:
-        """Return all entries of networks for a node; None if it isn't active.
+        """Return a bulk sync message for another node, or None if that node isn't active.
 
-        Without `networks`: those in which both take part.
+        Args:
+            node: The name of the recipient.
+            networks: The networks whose entries to include; by default, those that both nodes have
+                joined.
+            is_reply: True if the message is a response, which the recipient doesn't respond to.
         """
         target = self.nodes.get(node)
         if target is None or target.state is not NodeState.ACTIVE:
@@ -364,34 +437,41 @@ class NetworkDB:
         if networks is None:
             theirs = self.attachments.get(node, {})
             mine = self.attachments.get(self.name, {})
-            networks = [one for one in mine if one in theirs and not theirs[one].leaves]
-        wanted = tuple(sorted(networks))
+            networks = [
+                network for network in mine if network in theirs and not theirs[network].leaves
+            ]
+        network_ids = tuple(sorted(networks))
         events = [
-            _event(_DELETE if entry.is_deleted else _CREATE, place, entry)
-            for place, entry in self._sorted_entries()
-            if place.network in wanted
+            _build_table_event(_DELETE if entry.is_deleted else _CREATE, entry_key, entry)
+            for entry_key, entry in self._sorted_entries()
+            if entry_key.network in network_ids
         ]
-        return BulkSync(self.name, self.table_clock.time, wanted, tuple(events), is_reply)
+        return BulkSync(self.name, self.table_clock.time, network_ids, tuple(events), is_reply)
 
     def state(self, *, joins: bool) -> NetworkState:
-        """Return what this node knows about networks, to be exchanged with another member.
+        """Return all known network attachments, to be sent in a push/pull exchange.
 
-        `joins`: one of the two joins the group of the other. Then the time of this node's own
-        attachments is renewed, in case the other one believes that it has left.
+        Args:
+            joins: True if the exchange is part of a join. This node's own attachments then get a
+                new Lamport time, in case the other node has recorded that this node left.
         """
         if joins:
             time = self.network_clock.tick()
             for attachment in self.attachments.get(self.name, {}).values():
                 attachment.time = time
         attachments = [
-            NetworkEvent(node, network, one.leaves, one.time)
+            NetworkEvent(node, network, attachment.leaves, attachment.time)
             for node, networks in self.attachments.items()
-            for network, one in networks.items()
+            for network, attachment in networks.items()
         ]
         return NetworkState(self.name, self.network_clock.time, tuple(attachments))
 
     def merge(self, state: NetworkState) -> None:
-        """Handle what another member knows about networks."""
+        """Merge the network attachments that another node sent in a push/pull exchange.
+
+        Args:
+            state: The result of the other node's `state`.
+        """
         self._on_node_event(NodeEvent(state.node, False, state.time))
         for event in state.attachments:
             self._on_network_event(event)
@@ -399,13 +479,27 @@ class NetworkDB:
     # ── changes by this node ─────────────────────────────────────────────────────────────────
 
     def announce(self, *, leaves: bool = False) -> NodeEvent:
-        """Tell all nodes that this one has joined the gossip group, or leaves it."""
+        """Queue a broadcast that this node has joined or is leaving the gossip group.
+
+        Args:
+            leaves: True to announce a departure, False to announce a join.
+
+        Returns:
+            The event that was queued.
+        """
         event = NodeEvent(self.name, leaves, self.network_clock.tick())
-        self.node_queue.add(event, event_size(event))
+        self.node_queue.add(event, compute_event_size(event))
         return event
 
     def join_network(self, network: str) -> list[str]:
-        """Take part in a network. Returns the peers with which to sync before `joined`."""
+        """Join a network, and queue a broadcast of the join.
+
+        Args:
+            network: The id of the network.
+
+        Returns:
+            The names of the network's other nodes. Bulk sync with them, then call `joined`.
+        """
         time = self.network_clock.tick()
         self.attachments.setdefault(self.name, {})[network] = Attachment(time)
         self.table_queues[network] = BroadcastQueue()
@@ -414,80 +508,98 @@ class NetworkDB:
         return [peer for peer in self.peers[network] if peer != self.name]
 
     def joined(self, network: str) -> None:
-        """Note that this node has synced with the network's peers, or has tried to."""
+        """Mark the initial bulk sync of a network as finished, which enables rebroadcasting.
+
+        Args:
+            network: The id of a network that this node has joined.
+        """
         self.attachments[self.name][network].in_sync = True
 
     def leave_network(self, network: str) -> None:
-        """Leave a network, and forget its entries.
+        """Leave a network: drop other nodes' entries, and turn this node's into tombstones.
+
+        Args:
+            network: The id of the network.
 
         Raises:
-            InvalidOperation: this node never took part. Docker counts the clock up and tells the
-                others all the same.
+            InvalidOperation: This node has no attachment to the network. As in Docker, the clock is
+                advanced and the departure is broadcast anyway.
         """
         time = self.network_clock.tick()
         self._queue_network_event(NetworkEvent(self.name, network, True, time))
         self._remove_peer(network, self.name)
-        for place, entry in self._sorted_entries():
-            if place.network == network and entry.owner != self.name:
-                self._drop(place, entry)
-        self._mark_deleted(network, self.name)
+        for entry_key, entry in self._sorted_entries():
+            if entry_key.network == network and entry.owner != self.name:
+                self._drop_entry(entry_key, entry)
+        self._mark_entries_deleted(network, self.name)
         attachment = self.attachments.get(self.name, {}).get(network)
         if attachment is None:
             raise InvalidOperation(f"{self.name} doesn't take part in network {network}")
         attachment.time, attachment.leaves, attachment.remaining = time, True, ATTACHMENT_LIFE
         self.needs_sweep = True
 
-    def create(self, place: Key, value: str) -> None:
-        """Create an entry.
+    def create(self, entry_key: Key, value: str) -> None:
+        """Create an entry that this node owns, and queue a broadcast of it.
+
+        Args:
+            entry_key: The key of the entry.
+            value: The entry's value.
 
         Raises:
-            InvalidOperation: it exists, if only as a tombstone.
+            InvalidOperation: The entry already exists, possibly as a tombstone.
         """
-        if place in self.entries:
-            raise InvalidOperation(f"{place} exists")
-        self._write(Change.CREATE, place, value)
+        if entry_key in self.entries:
+            raise InvalidOperation(f"{entry_key} exists")
+        self._write_local_entry(Change.CREATE, entry_key, value)
 
-    def update(self, place: Key, value: str) -> None:
-        """Change an entry, whoever owns it; a tombstone comes back to life.
+    def update(self, entry_key: Key, value: str) -> None:
+        """Overwrite an entry or tombstone, take ownership of it, and queue a broadcast.
+
+        Args:
+            entry_key: The key of the entry.
+            value: The new value.
 
         Raises:
-            InvalidOperation: it doesn't exist.
+            InvalidOperation: The entry doesn't exist.
         """
-        if place not in self.entries:
-            raise InvalidOperation(f"{place} doesn't exist")
-        self._write(Change.UPDATE, place, value)
+        if entry_key not in self.entries:
+            raise InvalidOperation(f"{entry_key} doesn't exist")
+        self._write_local_entry(Change.UPDATE, entry_key, value)
 
-    def delete(self, place: Key) -> None:
-        """Delete an entry, whoever owns it.
+    def delete(self, entry_key: Key) -> None:
+        """Replace an entry with a tombstone, regardless of its owner, and queue a broadcast.
+
+        Args:
+            entry_key: The key of the entry.
 
         Raises:
-            InvalidOperation: it doesn't exist, or is already deleted.
+            InvalidOperation: The entry doesn't exist, or is already deleted.
         """
-        entry = self.entries.get(place)
+        entry = self.entries.get(entry_key)
         if entry is None or entry.is_deleted:
-            raise InvalidOperation(f"{place} doesn't exist")
-        self._write(Change.DELETE, place, entry.value)
+            raise InvalidOperation(f"{entry_key} doesn't exist")
+        self._write_local_entry(Change.DELETE, entry_key, entry.value)
 
-    def _write(self, change: Change, place: Key, value: str) -> None:
+    def _write_local_entry(self, change: Change, entry_key: Key, value: str) -> None:
         is_deleted = change is Change.DELETE
         self.needs_sweep = self.needs_sweep or is_deleted
         remaining = TOMBSTONE_LIFE if is_deleted else 0
         entry = Entry(self.name, self.table_clock.tick(), value, is_deleted, remaining)
-        self.entries[place] = entry
-        self._queue_table_event(_event(change, place, entry))
+        self.entries[entry_key] = entry
+        self._queue_table_event(_build_table_event(change, entry_key, entry))
 
     # ── sweeps ───────────────────────────────────────────────────────────────────────────────
 
     def sweep(self) -> None:
-        """Remove old tombstones and attachments; called every `SWEEP_PERIOD`."""
+        """Remove expired tombstones and attachments. Call this every `SWEEP_PERIOD` (5 s)."""
         mine = self.attachments.get(self.name, {})
-        for place, entry in list(self.entries.items()):
-            if place.network not in mine or not entry.is_deleted:
+        for entry_key, entry in list(self.entries.items()):
+            if entry_key.network not in mine or not entry.is_deleted:
                 continue
             if entry.remaining > SWEEP_PERIOD + SECOND:
-                self.entries[place] = replace(entry, remaining=entry.remaining - SWEEP_PERIOD)
+                self.entries[entry_key] = replace(entry, remaining=entry.remaining - SWEEP_PERIOD)
             else:
-                del self.entries[place]
+                del self.entries[entry_key]
         for networks in self.attachments.values():
             for network, attachment in list(networks.items()):
                 if attachment.leaves and attachment.remaining <= 0:
@@ -496,12 +608,15 @@ class NetworkDB:
                     attachment.remaining -= SWEEP_PERIOD
         for network in [network for network in self.table_queues if network not in mine]:
             del self.table_queues[network]
-        self.needs_sweep = any(one.is_deleted for one in self.entries.values()) or any(
-            one.leaves for networks in self.attachments.values() for one in networks.values()
+        has_tombstones = any(entry.is_deleted for entry in self.entries.values())
+        self.needs_sweep = has_tombstones or any(
+            attachment.leaves
+            for networks in self.attachments.values()
+            for attachment in networks.values()
         )
 
     def sweep_nodes(self) -> None:
-        """Forget nodes that have been gone for long; called every `NODE_SWEEP_PERIOD`."""
+        """Remove nodes that failed or left a day ago. Call this every `NODE_SWEEP_PERIOD` (2 h)."""
         for node in list(self.nodes.values()):
             if node.state is NodeState.ACTIVE:
                 continue
@@ -516,24 +631,24 @@ class NetworkDB:
     def _sorted_entries(self) -> Iterator[tuple[Key, Entry]]:
         return iter(sorted(self.entries.items()))
 
-    def _drop(self, place: Key, entry: Entry) -> None:
+    def _drop_entry(self, entry_key: Key, entry: Entry) -> None:
         """Remove an entry without a tombstone."""
-        del self.entries[place]
+        del self.entries[entry_key]
         if not entry.is_deleted:
-            self._observer.on_entry(Change.DELETE, place, entry.value)
+            self._observer.on_entry(Change.DELETE, entry_key, entry.value)
 
-    def _mark_deleted(self, network: str, owner: str) -> None:
+    def _mark_entries_deleted(self, network: str, owner: str) -> None:
         """Turn a node's entries in a network into tombstones.
 
-        Those of another node keep their time. As in Docker, a create that was gossiped before is
-        therefore ignored if the node comes back and sends it again.
+        Another node's entries keep their Lamport time. As in Docker, an earlier create event is
+        therefore ignored if that node rejoins and sends it again.
         """
-        for place, entry in self._sorted_entries():
-            if place.network != network or entry.owner != owner or entry.is_deleted:
+        for entry_key, entry in self._sorted_entries():
+            if entry_key.network != network or entry.owner != owner or entry.is_deleted:
                 continue
-            time = entry.time + (owner == self.name)
-            self.entries[place] = Entry(owner, time, entry.value, True, TOMBSTONE_LIFE)
-            self._observer.on_entry(Change.DELETE, place, entry.value)
+            time = entry.time + 1 if owner == self.name else entry.time
+            self.entries[entry_key] = Entry(owner, time, entry.value, True, TOMBSTONE_LIFE)
+            self._observer.on_entry(Change.DELETE, entry_key, entry.value)
 
     def _add_peer(self, network: str, node: str) -> None:
         peers = self.peers.setdefault(network, [])
@@ -545,36 +660,39 @@ class NetworkDB:
             self.peers[network].remove(node)
 
     def _queue_network_event(self, event: NetworkEvent) -> None:
-        self.network_queue.add(event, event_size(event), f"{event.network}/{event.node}")
+        self.network_queue.add(event, compute_event_size(event), f"{event.network}/{event.node}")
 
     def _queue_table_event(self, event: TableEvent) -> None:
         queue = self.table_queues.get(event.network)
         if queue is not None:
-            queue.add(event, event_size(event), f"{event.table}/{event.key}")
+            queue.add(event, compute_event_size(event), f"{event.table}/{event.key}")
 
 
-def _event(change: Change, place: Key, entry: Entry) -> TableEvent:
-    network, table, key = place
+def _build_table_event(change: Change, entry_key: Key, entry: Entry) -> TableEvent:
+    network, table, key = entry_key
     residual = entry.remaining // SECOND
     return TableEvent(change, entry.owner, network, table, key, entry.value, entry.time, residual)
 
 
 @lru_cache(maxsize=1024)
-def event_size(event: GossipEvent) -> int:
+def compute_event_size(event: GossipEvent) -> int:
     """Return the length of an event in bytes, encoded as a protocol buffer."""
     match event:
         case NodeEvent(node, _, time):
-            texts, numbers = [node], [1, time]
+            strings, numbers = [node], [1, time]
         case NetworkEvent(node, network, _, time):
-            texts, numbers = [node, network], [1, time]
+            strings, numbers = [node, network], [1, time]
         case TableEvent(change, owner, network, table, key, value, time, residual):
-            texts = [owner, network, table, key, value]
+            strings = [owner, network, table, key, value]
             numbers = [int(change), time, residual]
-    size = sum(1 + _varint(number) for number in numbers if number)
-    size += sum(1 + _varint(length) + length for text in texts if (length := len(text.encode())))
-    return 3 + _varint(size) + size
+    # Each field has a one-byte tag, and fields with a zero or empty value are omitted.
+    size = sum(1 + _varint_size(number) for number in numbers if number)
+    size += sum(
+        1 + _varint_size(length) + length for text in strings if (length := len(text.encode()))
+    )
+    return 3 + _varint_size(size) + size
 
 
-def _varint(number: int) -> int:
-    """Return the length of a number in bytes."""
+def _varint_size(number: int) -> int:
+    """Return the number of bytes in the varint encoding of a number."""
     return max(1, (number.bit_length() + 6) // 7)

@@ -1,4 +1,4 @@
-"""Waiting times for suspicion, probes and exchanges of state, in groups of any size.
+"""The gossip protocol's timeouts and intervals, some of which scale with the size of the group.
 
 Logarithms are computed with integers and decimals, because floating-point functions differ between
 platforms.
@@ -17,52 +17,56 @@ from simswarm.swarm.base.values import Value
 
 PROBE_INTERVAL: Duration = SECOND
 PROBE_TIMEOUT: Duration = 500 * MILLISECOND
-"""The time after which a prober asks other members to probe, too."""
+"""The time to wait for a direct ping's ack before sending indirect pings."""
 GOSSIP_INTERVAL: Duration = 200 * MILLISECOND
 PUSH_PULL_INTERVAL: Duration = 30 * SECOND
 DEAD_GOSSIP_TIME: Duration = 30 * SECOND
-"""Dead members are still told that they are dead for this long, and then forgotten."""
+"""The time for which dead members still receive gossip before they are removed."""
 MAX_HEALTH_SCORE = 7
 NEVER: Instant = 1 << 63
 
 
 class Tuning(Value, frozen=True):
-    """The settings of the failure detector. The defaults are Docker's, which has no option for
-    them."""
+    """The settings of the failure detector. The defaults are the values hard-coded in Docker."""
 
     suspicion_multiplier: int = 4
-    """Lifeguard's alpha: the shortest suspicion, in probe intervals times log10(members)."""
+    """Lifeguard's alpha: the minimum suspicion timeout, in probe intervals × log10(members)."""
     max_suspicion_multiplier: int = 6
-    """Lifeguard's beta: the longest suspicion as a multiple of the shortest. 1: a fixed time."""
+    """Lifeguard's beta: the ratio of the maximum to the minimum suspicion timeout."""
     max_health_score: int = MAX_HEALTH_SCORE
-    """0: a member never doubts its own health."""
+    """The upper limit of the local health score; 0 disables local health awareness."""
     buddy_system: bool = True
-    """Tell a suspected member of the suspicion with every ping."""
+    """If True, every ping of a suspected member also notifies it of the suspicion."""
     indirect_checks: int = 3
-    """SWIM's k: the number of members that are asked to ping a silent one."""
+    """SWIM's k: the number of relays that are asked to ping an unresponsive member."""
     fan_out: int = 3
-    """The number of members that get news of members at each tick. 0: it only rides on probes."""
+    """The number of members to gossip to per tick; with 0, updates only piggyback on probes."""
     reconnects: bool = True
-    """Keep trying to reach failed nodes. NetworkDB does that; memberlist alone doesn't."""
+    """If True, keep trying to reconnect to failed nodes, as NetworkDB does (memberlist doesn't)."""
     confirmations: int | None = None
-    """Lifeguard's K: the further accusers that make a suspicion shortest. None: alpha - 2."""
+    """Lifeguard's K: the confirmations that minimize the suspicion timeout. None means alpha - 2.
+    """
     probes_in_rounds: bool = True
-    """Probe every member in turn (SWIM 4.3). False: a random one each time (SWIM 3.1)."""
+    """If True, probe members round-robin (SWIM 4.3); otherwise pick each at random (SWIM 3.1)."""
 
 
 DOCKER = Tuning()
 WITHOUT_LIFEGUARD = Tuning(max_suspicion_multiplier=1, max_health_score=0, buddy_system=False)
 
 
-def push_pull_interval(members: int) -> Duration:
-    """Return the time between two exchanges of state with a random member."""
-    return PUSH_PULL_INTERVAL * max(1, (members - 1).bit_length() - 4 if members > 1 else 1)
+def compute_push_pull_interval(members: int) -> Duration:
+    """Return the interval between push/pull state exchanges for a group of this size."""
+    if members <= 32:
+        return PUSH_PULL_INTERVAL
+    # Above 32 members, each doubling of the group adds one interval (memberlist's pushPullScale).
+    ceil_log2 = (members - 1).bit_length()
+    return PUSH_PULL_INTERVAL * (ceil_log2 - 4)
 
 
-class Ticks:
-    """A timer that goes off at a fixed interval, however long its work takes.
+class Ticker:
+    """A periodic timer that fires at fixed intervals, like Go's `time.Ticker`.
 
-    It goes off once for each `arm`, so ticks at which there would be nothing to do cost nothing.
+    It fires once for each call of `arm`, so ticks without any work cost nothing.
     """
 
     __slots__ = ("_first", "_interval", "next")
@@ -73,13 +77,13 @@ class Ticks:
         """The tick for which the timer is armed."""
 
     def arm(self, now: Instant) -> None:
-        """Go off at the first tick after now, unless armed already."""
+        """Schedule the timer for the first tick after `now`, unless it is already armed."""
         if self.next == NEVER:
             since = now - self._first
             self.next = self._first if since < 0 else now + self._interval - since % self._interval
 
     def is_due(self, now: Instant) -> bool:
-        """Return True, and disarm the timer, if its tick has come."""
+        """Return True, and disarm the timer, if its scheduled tick has been reached."""
         if now < self.next:
             return False
         self.next = NEVER
@@ -87,9 +91,9 @@ class Ticks:
 
 
 class Health:
-    """A member's opinion of its own health: 0 is healthy, 7 the worst.
+    """A member's local health score: 0 is healthy, and 7 is the worst by default.
 
-    An unhealthy member gives others more time to answer its probes (Lifeguard, IV.A).
+    An unhealthy member gives others more time to respond to its probes (Lifeguard, IV.A).
     """
 
     __slots__ = ("_worst", "score")
@@ -98,33 +102,33 @@ class Health:
         self.score, self._worst = 0, worst
 
     def change(self, by: int) -> None:
-        """Add to the score, within its limits."""
+        """Add `by` to the score, and clamp the result to the valid range."""
         self.score = min(max(self.score + by, 0), self._worst)
 
     @property
     def probe_interval(self) -> Duration:
-        """The time that a probe may take."""
+        """The probe interval, scaled by the local health score."""
         return PROBE_INTERVAL * (self.score + 1)
 
 
 class Suspicion:
-    """The time that is left to a suspected member before it is declared dead.
+    """The timer after which a suspected member is declared dead.
 
-    It starts with the longest time. Each further member that suspects it, too, makes it shorter
-    (Lifeguard, IV.B).
+    It starts with the maximum timeout, which each independent confirmation of the suspicion
+    shortens (Lifeguard, IV.B).
     """
 
     __slots__ = ("_accusers", "_started", "_timeouts", "deadline")
 
     def __init__(self, accuser: str, members: int, now: Instant, tuning: Tuning) -> None:
-        """`members`: the size of the group, with this member and the suspect."""
-        self._timeouts = suspicion_timeouts(members, tuning)
+        """Start the timer. `members` is the group size, including this member and the suspect."""
+        self._timeouts = compute_suspicion_timeouts(members, tuning)
         self._accusers = {accuser}
         self._started = now
         self.deadline = now + self._timeouts[0]
 
     def confirm(self, accuser: str) -> bool:
-        """Count another accuser; False if it is known already, or if there are enough."""
+        """Count a confirmation; return False if it is a duplicate or no more are needed."""
         confirmations = len(self._accusers)
         if accuser in self._accusers or confirmations == len(self._timeouts):
             return False
@@ -134,14 +138,15 @@ class Suspicion:
 
 
 @lru_cache(maxsize=1024)
-def suspicion_timeouts(members: int, tuning: Tuning) -> tuple[Duration, ...]:
-    """Return the length of a suspicion with 0, 1, 2 … confirmations; further ones don't count."""
+def compute_suspicion_timeouts(members: int, tuning: Tuning) -> tuple[Duration, ...]:
+    """Return the suspicion timeout after 0, 1, 2, … confirmations, down to the minimum."""
     thousandths = max(1000, int(1000 * Decimal(members).log10()))
     shortest = tuning.suspicion_multiplier * thousandths * PROBE_INTERVAL // 1000
     longest = tuning.max_suspicion_multiplier * shortest
     expected = tuning.confirmations
     if expected is None:
         expected = tuning.suspicion_multiplier - 2
+    # Neither this member nor the suspect can confirm, so a small group uses the minimum at once.
     if not 0 < expected <= members - 2 or longest == shortest:
         return (shortest,)
     timeouts = [longest]

@@ -34,7 +34,7 @@ from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 
 
 class LeaderLoops(NamedTuple):
-    """All control loops of one leadership. Tests leave some out."""
+    """The control loops that run during one term as leader. Tests may omit some."""
 
     dispatcher: Dispatcher
     authority: CertificateAuthority | None = None
@@ -42,12 +42,12 @@ class LeaderLoops(NamedTuple):
 
     @property
     def in_order(self) -> tuple[ControlLoop, ...]:
-        """All loops, in the order in which they receive changes."""
+        """All control loops, in the order in which they are notified of store changes."""
         first = (self.dispatcher,) if self.authority is None else (self.dispatcher, self.authority)
         return (*first, *self.others)
 
 
-def leader_loops(
+def create_leader_loops(
     leadership: Leadership,
     dispatcher: Dispatcher,
     authority: CertificateAuthority,

@@ -1,4 +1,4 @@
-"""The manager half of a node: a Raft replica, services for clients and agents, and control loops.
+"""A node's manager component: a Raft replica, APIs for clients and agents, and control loops.
 
                      ┌── Replica (Raft, log, store) ── elected / leading / leadership lost
     messages, calls  ├── ApiProxy ──────── ControlApi
@@ -16,13 +16,13 @@ Every input ends with `Consensus.process_ready`, which carries out what Raft has
 Invariants:
     I1. Control loops exist only while this manager leads. Timers never reach a loop of a later
         leadership, because they contain the epoch (the Raft term).
-    I2. An agent's message that another manager has forwarded is handled here or answered with
+    I2. An agent's message that another manager has forwarded is handled here or refused with
         `NotLeading`.
     I3. Messages that only managers send are accepted from members only. Removed nodes are refused,
         except when they request a certificate to join again.
 
 Source: swarmkit manager/manager.go (Run, becomeLeader, becomeFollower).
-Not here: the control loops, Raft, the agent half of the node.
+The control loops are listed in `control_loops.py`. Raft and the agent have their own packages.
 """
 
 from __future__ import annotations
@@ -46,10 +46,18 @@ from simswarm.swarm.base.effects import (
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, Unavailable
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.ca.bootstrap import NewSwarm, create_default_networks, initialize_swarm
+from simswarm.swarm.manager.ca.bootstrap import (
+    InitialSwarmState,
+    create_default_networks,
+    initialize_swarm,
+)
 from simswarm.swarm.manager.ca.external_ca import ExternalCAClient
-from simswarm.swarm.manager.ca.server import CertificateAuthority, RevokedNodes, removed_text
-from simswarm.swarm.manager.control_loops import LeaderLoops, leader_loops
+from simswarm.swarm.manager.ca.server import (
+    CertificateAuthority,
+    RevokedNodes,
+    format_node_removed_error,
+)
+from simswarm.swarm.manager.control_loops import LeaderLoops, create_leader_loops
 from simswarm.swarm.manager.controlapi.api import ControlApi
 from simswarm.swarm.manager.dispatcher.dispatcher import Dispatcher
 from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
@@ -65,11 +73,11 @@ from simswarm.swarm.manager.watch_api import WatchApi
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.config import Member, NodeConfig, RaftMemberConfig
 from simswarm.swarm.model.objects import Cluster, Node, Task
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.raft import RaftMessage
 from simswarm.swarm.store import Change, NamedWrite, Outcome, Store, Write
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.access import may_send
+from simswarm.swarm.wire.access import is_authorized_sender
 from simswarm.swarm.wire.ca import ToCA
 from simswarm.swarm.wire.codec import Message
 from simswarm.swarm.wire.consensus import TransportMessage
@@ -99,8 +107,8 @@ _TO_CA = frozenset(get_args(ToCA))
 _WATCH = codec.tags(Watch)
 
 
-class ManagerOwner(Protocol):
-    """The node that a manager is a part of."""
+class ManagerListener(Protocol):
+    """The callbacks through which a manager notifies the node that hosts it."""
 
     def on_cluster(self, cluster: Cluster) -> None:
         """Called with the current cluster object after each change."""
@@ -109,11 +117,11 @@ class ManagerOwner(Protocol):
         """Called when this manager is no longer a member of the Raft group."""
 
     def on_loops_started(self) -> None:
-        """Called when this manager leads and its control loops run."""
+        """Called when this manager has become the leader and started its control loops."""
 
 
 class Manager:
-    """The manager half of a node."""
+    """The manager component of a node: its Raft replica, API servers and leader control loops."""
 
     def __init__(
         self,
@@ -123,14 +131,14 @@ class Manager:
         entropy: Entropy,
         *,
         node_id: str,
-        new_swarm: NewSwarm | None = None,
-        owner: ManagerOwner | None = None,
+        new_swarm: InitialSwarmState | None = None,
+        owner: ManagerListener | None = None,
         raft_member: RaftMemberConfig | None = None,
     ) -> None:
-        """Recover from the node's files.
+        """Create the manager, and recover its state from the files in `disk`.
 
-        `new_swarm`: the initial state of a new swarm. `raft_member`: this manager's Raft id and
-        peers; by default those of the bootstrap configuration.
+        `new_swarm` is the initial state if this manager creates the swarm. `raft_member` holds this
+        manager's Raft id and peers, and defaults to the bootstrap configuration.
 
         Raises:
             StorageCorrupt: the Raft log is damaged in a way that no crash explains.
@@ -147,7 +155,7 @@ class Manager:
         self.store: Store = self.replica.store
         self.external_cas = ExternalCAClient(out)
         self._calls = ApiProxy(out, self.replica)
-        self._rules = rules_of(config.description.engine_version)
+        self._rules = get_version_rules(config.description.engine_version)
         api_entropy = entropy.fork("controlapi")
         plugins = config.description.plugins
         self._calls.api = ControlApi(
@@ -175,20 +183,20 @@ class Manager:
         return self.replica.is_leading
 
     def explain(self, task: Task) -> Decision | None:
-        """Return the scheduler's decision about a waiting task. None: not the leader."""
+        """Return the scheduler's decision for a pending task, or None if this is not the leader."""
         scheduler = self._loops_by_owner.get(Scheduler.owner)
         return scheduler.explain(task) if isinstance(scheduler, Scheduler) else None
 
-    def loop(self, owner: str) -> ControlLoop | None:
-        """Return a control loop by its owner name. None: it doesn't run here."""
+    def find_control_loop(self, owner: str) -> ControlLoop | None:
+        """Return the control loop with this owner name, or None if it is not running here."""
         return self._loops_by_owner.get(owner)
 
-    def member_of(self, node: Node) -> Member | None:
-        """Return a node's member of the Raft group; None for workers."""
-        return self._membership.member_of(node)
+    def find_raft_member(self, node: Node) -> Member | None:
+        """Return the node's Raft member, or None if the node is not in the Raft group."""
+        return self._membership.find_raft_member(node)
 
     def can_remove(self, member: Member) -> bool:
-        """True if a majority remains without this member."""
+        """Return True if the Raft group keeps its quorum without this member."""
         return self._membership.can_remove(member)
 
     @property
@@ -204,7 +212,7 @@ class Manager:
 
     @property
     def control_api(self) -> ControlApi | None:
-        """The control API, while this manager leads."""
+        """The control API, or None if this manager is not the leader."""
         return self._calls.api if self.replica.is_leading else None
 
     def manager_statuses(self) -> tuple[ManagerStatus, ...]:
@@ -216,10 +224,10 @@ class Manager:
                 member.raft_id,
                 member.address,
                 member == leader,
-                self.replica.consensus.reachable(member.raft_id),
+                self.replica.consensus.is_reachable(member.raft_id),
                 member.node_id,
             )
-            for member in self.replica.consensus.group.in_order()
+            for member in self.replica.consensus.group.list_members()
         )
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
@@ -232,12 +240,12 @@ class Manager:
         self.replica.consensus.process_ready()
 
     def deliver(self, source: Address, identity: Identity, message: Message, frame: bytes) -> bool:
-        """Handle a message. False: it is not for the manager half of the node."""
+        """Handle a message. Return False if it is not a message type that managers handle."""
         kind, consensus = type(message), self.replica.consensus
         if kind not in _RAFT and kind not in _HANDLERS:
             return False
         if identity.node_id in self._revoked.ids and kind not in _TO_CA:
-            self._refuse_removed(Route(source), identity, message)
+            self._refuse_removed_node(Route(source), identity, message)
             return True
         if kind not in _RAFT:
             _HANDLERS[kind](self, source, identity, message, frame)
@@ -246,20 +254,20 @@ class Manager:
         consensus.process_ready()
         return True
 
-    def call(self, call: Call) -> None:
-        if codec.tag_of(call.frame) in _WATCH:
+    def on_client_call(self, call: Call) -> None:
+        if codec.peek_tag(call.frame) in _WATCH:
             self.watches.accept(call)
             return
         self._calls.accept(call)
         self.replica.consensus.process_ready()
 
-    def call_cancelled(self, id: int) -> None:
-        """Stop answering a call that its client has cancelled."""
+    def on_call_cancelled(self, id: int) -> None:
+        """Stop serving a call or watch that its client has cancelled."""
         if not self.watches.end(id):
             self._calls.cancel(id)
 
-    def timer(self, key: TimerKey) -> None:
-        """Pass a timer on to its owner. Timers of earlier leaderships are ignored."""
+    def on_timer(self, key: TimerKey) -> None:
+        """Dispatch a timer to its owner. Control loop timers of earlier terms are ignored."""
         if key.owner == RAFT_TIMER:
             self.replica.on_timer(key.name)
         elif key.owner == CALLS_TIMER:
@@ -270,46 +278,45 @@ class Manager:
             self._loops_by_owner[key.owner].on_timer(key.name)
         self.replica.consensus.process_ready()
 
-    def written(self, written: Written) -> None:
-        self.replica.consensus.written(written)
+    def on_disk_write_done(self, written: Written) -> None:
+        self.replica.consensus.on_write_completed(written)
         self.replica.consensus.process_ready()
 
-    def posted(self, posted: Posted) -> None:
-        """Pass on the answer of an external CA."""
+    def on_http_response(self, posted: Posted) -> None:
+        """Handle an external CA's HTTP response by passing it to the `ExternalCAClient`."""
         self.external_cas.on_response(posted)
         self.replica.consensus.process_ready()
 
-    def engine_result(self, result: EngineResult) -> None:
-        """Pass an engine command's result to the loop that ran it, unless leadership was lost
-        meanwhile."""
+    def on_engine_result(self, result: EngineResult) -> None:
+        """Pass a Docker Engine command's result to the issuing control loop, if still running."""
         loop = self._loops_by_owner.get(result.owner)
         if isinstance(loop, Dispatcher | VolumePlugins):
             loop.on_result(result.id, result.outcome)
             self.replica.consensus.process_ready()
 
-    def peer_lost(self, target: Address, channel: Channel) -> None:
-        """Tell all parts that a stream to or from another node broke."""
+    def on_peer_lost(self, target: Address, channel: Channel) -> None:
+        """Notify the affected components that a stream to or from another node broke."""
         if channel in (Channel.CONSENSUS, Channel.HEARTBEAT, Channel.BULK):
-            self.replica.consensus.peer_lost(target, channel)
+            self.replica.consensus.on_peer_lost(target, channel)
         if channel in (Channel.CONTROL, Channel.HEARTBEAT):
-            self._forwarder.peer_lost(target)
+            self._forwarder.on_peer_lost(target)
         if channel in (Channel.CONTROL, Channel.CALLS):
-            self._calls.peer_lost(target, channel)
+            self._calls.on_peer_lost(target, channel)
         if channel is Channel.CONTROL and self._loops is not None:
-            self._loops.dispatcher.peer_lost(target)
+            self._loops.dispatcher.on_peer_lost(target)
         self.replica.consensus.process_ready()
 
-    def send_timed_out(self, timeout: SendTimedOut) -> None:
-        """Tell Raft that a message or snapshot has failed, so that it tries again."""
+    def on_send_timed_out(self, timeout: SendTimedOut) -> None:
+        """Report a timed-out message or snapshot to Raft, so that Raft retries it."""
         consensus, peer, is_snapshot = self.replica.consensus, timeout.target, timeout.is_snapshot
-        consensus.peer_lost(peer, Channel.BULK if is_snapshot else Channel.CONSENSUS)
+        consensus.on_peer_lost(peer, Channel.BULK if is_snapshot else Channel.CONSENSUS)
         if timeout.is_persistent:
-            consensus.group.mark_too_slow(consensus.raw.raft, peer)
+            consensus.group.mark_temporarily_unreachable(consensus.raw.raft, peer)
         self._out.observe("raft.timeout", subject=peer, snapshot=is_snapshot)
         consensus.process_ready()
 
     def prepare_new_cluster(self) -> None:
-        """Ignore the other members from now on, to continue without them.
+        """Start ignoring the other Raft members, in preparation for `force_new_cluster`.
 
         Raises:
             Unavailable: this manager has no vote, and can't continue without the others.
@@ -320,13 +327,13 @@ class Manager:
         self.replica.consensus.prepare_new_cluster()
 
     def force_new_cluster(self) -> None:
-        """Become the only member of the Raft group, with all entries known to be committed."""
+        """Make this manager the only member of the Raft group, keeping all committed entries."""
         self.replica.consensus.force_new_cluster()
         self._ignores_peers = False
         self.replica.consensus.process_ready()
 
     def shutdown(self) -> None:
-        """Answer open calls with errors, and stop."""
+        """Fail all open calls, then stop the control loops and the replica."""
         self._calls.shutdown()
         self._forwarder.shutdown()
         self.watches.shutdown()
@@ -334,8 +341,8 @@ class Manager:
         self.replica.shutdown()
 
     def check_invariants(self) -> None:
-        """Check what must hold between steps. Cheap enough to be called after each one."""
-        assert (self._loops is None) <= (not self._loops_by_owner)
+        """Assert the invariants that must hold between steps. Cheap enough to run on every step."""
+        assert self._loops is not None or not self._loops_by_owner
         assert self.replica.is_leading or self._loops is None
         self.replica.check_invariants()
 
@@ -347,7 +354,7 @@ class Manager:
 
     def _on_cluster(self, cluster: Cluster) -> None:
         spec = cluster.spec
-        self.replica.consensus.snapshots.tune(
+        self.replica.consensus.snapshots.update_settings(
             spec.snapshot_interval, spec.snapshot_keep, spec.old_snapshots
         )
         if cluster.unlock_version:
@@ -362,7 +369,7 @@ class Manager:
         self.store.watch(self._observer)
 
     def on_leading(self) -> None:
-        """Called once these entries are applied: create missing objects, then start the loops."""
+        """Create missing initial objects and start the control loops, once caught up as leader."""
         self._epoch = self.replica.consensus.raw.raft.term
         self._forwarder.on_leading()
         config = self._config
@@ -378,7 +385,10 @@ class Manager:
         self.store.update(NamedWrite("manager.become_leader", initialize), self)
 
     def on_outcome(self, write: Write, outcome: Outcome) -> None:
-        """Start the control loops, even if the objects could not be written (as in swarmkit)."""
+        """Start the control loops after the write of the swarm's initial objects has finished.
+
+        As in swarmkit, the loops start even if the write failed.
+        """
         if self._epoch and self._loops is None:
             self._start_loops()
 
@@ -389,21 +399,21 @@ class Manager:
         self._stop_loops()
 
     def on_members_changed(self) -> None:
-        """Tell agents that the list of managers has changed."""
+        """Notify the membership handler and the agents that the set of managers has changed."""
         self._membership.on_members_changed()
         if self._loops is not None:
-            self._loops.dispatcher.managers_changed()
+            self._loops.dispatcher.on_managers_changed()
 
     def on_removed(self) -> None:
-        """Tell the node that this manager is no longer a member of the Raft group."""
+        """Notify the node that this manager is no longer a member of the Raft group."""
         if self._owner is not None:
             self._owner.on_removed()
 
     def create_loops(self, leadership: Leadership) -> LeaderLoops:
         """Create the control loops of this new leader."""
-        return leader_loops(
+        return create_leader_loops(
             leadership,
-            Dispatcher(leadership, self._config.name, self._weighted_managers),
+            Dispatcher(leadership, self._config.name, self._list_weighted_managers),
             CertificateAuthority(leadership, self._revoked, self.external_cas),
             self._membership,
         )
@@ -439,30 +449,34 @@ class Manager:
         self._loops = None
         self._loops_by_owner = {}
 
-    def _weighted_managers(self) -> tuple[tuple[Address, int], ...]:
+    def _list_weighted_managers(self) -> tuple[tuple[Address, int], ...]:
         return tuple(
-            (member.address, MANAGER_WEIGHT) for member in self.replica.consensus.group.in_order()
+            (member.address, MANAGER_WEIGHT)
+            for member in self.replica.consensus.group.list_members()
         )
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_transport(
+    def _on_transport_message(
         self, source: Address, identity: Identity, message: TransportMessage, frame: bytes
     ) -> None:
         if not self._ignores_peers:
             self.replica.consensus.receive_transport(source, message)
 
-    def _on_agent(
+    def _on_agent_message(
         self, source: Address, identity: Identity, message: FromAgent, frame: bytes
     ) -> None:
         if self._loops is not None:
             self._dispatch_as_leader(Route(source), identity, message)
         elif self.replica.is_leading:
-            self._forwarder.refuse(source, message.session_id)  # for the moment until the loops run
+            # This manager is the leader, but its dispatcher has not started yet.
+            self._forwarder.refuse(source, message.session_id)
         else:
-            self._forwarder.to_leader(source, identity, message, frame)
+            self._forwarder.forward_to_leader(source, identity, message, frame)
 
-    def _on_joiner(self, source: Address, identity: Identity, message: ToCA, frame: bytes) -> None:
+    def _on_certificate_request(
+        self, source: Address, identity: Identity, message: ToCA, frame: bytes
+    ) -> None:
         if self._loops is not None:
             self._dispatch_as_leader(Route(source), identity, message)
         elif self.replica.is_leading:
@@ -470,7 +484,7 @@ class Manager:
         else:
             self._forwarder.forward_to_ca(source, identity, frame)
 
-    def _on_to_leader(
+    def _on_forwarded_to_leader(
         self, source: Address, identity: Identity, message: ToLeader, frame: bytes
     ) -> None:
         if not self.replica.consensus.group.is_member(source):
@@ -486,10 +500,12 @@ class Manager:
         kind, route = type(inner), Route(message.origin, source)
         if kind not in _FROM_AGENT and kind not in _TO_CA:
             return
-        if identity.cluster_id and not may_send(message.identity, kind, identity.cluster_id):
+        if identity.cluster_id and not is_authorized_sender(
+            message.identity, kind, identity.cluster_id
+        ):
             return  # the forwarding manager should have refused it
         if message.identity.node_id in self._revoked.ids and kind in _FROM_AGENT:
-            self._refuse_removed(route, message.identity, inner)
+            self._refuse_removed_node(route, message.identity, inner)
         else:
             self._dispatch_as_leader(route, message.identity, inner)
 
@@ -502,27 +518,27 @@ class Manager:
         else:
             loops.dispatcher.receive(route, identity, cast("FromAgent", message))
 
-    def _refuse_removed(self, route: Route, identity: Identity, message: Message) -> None:
-        """Tell a removed node that it was removed, if the message is from an agent."""
-        text = removed_text(identity.node_id)
+    def _refuse_removed_node(self, route: Route, identity: Identity, message: Message) -> None:
+        """Refuse a removed node's message. Only the node's agent receives an error response."""
+        text = format_node_removed_error(identity.node_id)
         self._out.observe("net.refused", source=route.origin, message=text)
         if type(message) in _FROM_AGENT:
             session_id = cast("FromAgent", message).session_id
             refused = SessionRefused(session_id, "permission denied", text)
             send_to_agent(self._out, route, refused, Channel.CONTROL)
 
-    def _on_manager(
+    def _on_manager_message(
         self, source: Address, identity: Identity, message: Message, frame: bytes
     ) -> None:
-        """Handle the other messages between managers, and those of future managers."""
+        """Handle forwarding messages between managers, and join messages from new managers."""
         is_member = self.replica.consensus.group.is_member(source)
         match message:
             case FromLeader() if is_member:
-                self._forwarder.from_leader(message)
+                self._forwarder.forward_from_leader(message)
             case ForwardCall() if is_member:
                 self._calls.serve(source, message)
             case ForwardedPart():
-                self._calls.on_part(source, message)
+                self._calls.on_response_part(source, message)
             case ForwardedResult():
                 self._calls.on_result(source, message)
             case ForgetCall():
@@ -532,15 +548,17 @@ class Manager:
             case JoinRaft():
                 self._membership.on_request(source, message)
             case MemberHealthy():
-                self._membership.on_probed(source)
+                self._membership.on_health_check_passed(source)
 
 
 _Handler = Callable[[Manager, Address, Identity, Any, bytes], None]
 _HANDLERS: Mapping[type, _Handler] = {
-    **dict.fromkeys(get_args(TransportMessage), Manager._on_transport),
-    **dict.fromkeys(get_args(FromAgent), Manager._on_agent),
-    **dict.fromkeys(get_args(ToCA), Manager._on_joiner),
-    **dict.fromkeys(get_args(ForwardMessage | JoinRaft | MemberHealthy), Manager._on_manager),
-    ToLeader: Manager._on_to_leader,
+    **dict.fromkeys(get_args(TransportMessage), Manager._on_transport_message),
+    **dict.fromkeys(get_args(FromAgent), Manager._on_agent_message),
+    **dict.fromkeys(get_args(ToCA), Manager._on_certificate_request),
+    **dict.fromkeys(
+        get_args(ForwardMessage | JoinRaft | MemberHealthy), Manager._on_manager_message
+    ),
+    ToLeader: Manager._on_forwarded_to_leader,
 }
-"""The handlers of all messages but Raft's."""
+"""The handler for each message type, except Raft messages."""

@@ -2,21 +2,21 @@
 
     JoinRaft ──member already──> its membership again
          └─new──> connect to its address ──within 5 s──> queue ─┐
-    remove(member) ─────────────────────────────────────> queue ─┴─> propose ──> applied: answered
+    remove(member) ─────────────────────────────────────> queue ─┴─> propose ──> applied: response
 
 A change is proposed when Raft accepts one: no other change is in progress, and the leader has
 committed an entry of its own term.
 
 Invariants:
     I1. A Raft id is never reused: each new one is higher than all that the log has ever contained.
-    I2. A new member could be reached at its address.
-    I3. Every request is answered, or the requester's stream breaks with the leader.
-    I4. A node that is to be a worker is not added, even if its certificate still names a manager. A
-        member that soon leaves would cost the others their majority.
+    I2. A member is added only after a health check at its address has succeeded.
+    I3. Every request gets a response, unless the requester's stream to the leader breaks.
+    I4. A node whose desired role is worker is not added, even if its certificate still names a
+        manager. A member that soon leaves could cost the others their quorum.
 
 Source: swarmkit manager/state/raft/raft.go (Join, checkHealth, CanRemoveMember, RemoveMember,
 TransferLeadership). There ids are random.
-Not here: the requester's side (`node/membership_client.py`).
+The requester's side is implemented in `node/membership_client.py`.
 """
 
 from __future__ import annotations
@@ -51,17 +51,17 @@ DEMOTED_TEXT = "raft: this node is to be a worker"
 NOT_LEADER_TEXT = "raft: node is not the leader"
 
 
-class _Change(Value, frozen=True):
-    """A change that is queued or in progress."""
+class _MembershipChange(Value, frozen=True):
+    """A Raft membership change that is queued or in progress."""
 
     raft_id: RaftID
     new_member: Member | None = None
-    """None: the member is removed."""
+    """The member to add, or None if the change removes the member `raft_id`."""
     requester: Address = ""
 
 
 class RaftMembership:
-    """The members of the Raft group, and changes to them."""
+    """Handles join requests and removals, and proposes Raft membership changes one at a time."""
 
     def __init__(self, out: Outbox, replica: Replica, founders: tuple[Member, ...]) -> None:
         self._out = out
@@ -69,54 +69,56 @@ class RaftMembership:
         self._founders = founders
         self._probed: dict[Address, tuple[Address, JoinRaft]] = {}
         """Address being checked → requester and request."""
-        self._changes: deque[_Change] = deque()
-        self._under_way = False
-        """The first change is in the log."""
+        self._changes: deque[_MembershipChange] = deque()
+        self._is_in_flight = False
+        """True if the first queued change has been proposed and is in the log."""
         self._retrying = False
 
     # ── adding members ───────────────────────────────────────────────────────────────────────
 
     def on_request(self, source: Address, request: JoinRaft) -> None:
-        """Add a machine to the group, or refuse it."""
+        """Handle a node's request to join the Raft group."""
         if not self._replica.is_leading:
             leader = self._replica.consensus.remote_leader or ""
-            self._refuse(source, "failed precondition", NOT_LEADER_TEXT, leader)
+            self._refuse_join(source, "failed precondition", NOT_LEADER_TEXT, leader)
             return
-        known = next((member for member in self.members if member.node_id == request.node_id), None)
-        if known is not None and known.address == request.address:
-            self._grant(source, known)
-        elif known is not None:
-            moved = Member(known.raft_id, known.name, request.address, known.node_id)
-            self._queue(_Change(known.raft_id, moved, source))
+        existing = next(
+            (member for member in self.members if member.node_id == request.node_id), None
+        )
+        if existing is not None and existing.address == request.address:
+            self._accept_join(source, existing)
+        elif existing is not None:
+            moved = Member(existing.raft_id, existing.name, request.address, existing.node_id)
+            self._queue_change(_MembershipChange(existing.raft_id, moved, source))
         elif self._is_demoted(request.node_id):
-            self._refuse(source, "failed precondition", DEMOTED_TEXT)
+            self._refuse_join(source, "failed precondition", DEMOTED_TEXT)
         elif not any(change.requester == source for change in self._changes):
             self._probed[request.address] = (source, request)
             self._out.send(request.address, MemberHealthCheck(), Channel.CONTROL)
-            self._out.set_timer(_probe_key(request.address), PROBE_TIMEOUT)
+            self._out.set_timer(_make_probe_timer_key(request.address), PROBE_TIMEOUT)
 
-    def on_probed(self, address: Address) -> None:
-        """Queue the new member whose address has answered."""
+    def on_health_check_passed(self, address: Address) -> None:
+        """Queue the addition of a new member whose health check has succeeded."""
         source, request = self._probed.pop(address, ("", None))
         if request is None:
             return
-        self._out.cancel_timer(_probe_key(address))
-        new_member = Member(self._next_id(), request.name, address, request.node_id)
-        self._queue(_Change(new_member.raft_id, new_member, source))
+        self._out.cancel_timer(_make_probe_timer_key(address))
+        new_member = Member(self._next_raft_id(), request.name, address, request.node_id)
+        self._queue_change(_MembershipChange(new_member.raft_id, new_member, source))
 
     def _is_demoted(self, node_id: str) -> bool:
         node = self._replica.store.get(Node, node_id)
         return node is not None and node.spec.role is NodeRole.WORKER
 
-    def _refuse(self, requester: Address, code: str, text: str, leader: Address = "") -> None:
+    def _refuse_join(self, requester: Address, code: str, text: str, leader: Address = "") -> None:
         self._out.send(requester, JoinRaftRefused(code, text, leader), Channel.CONTROL)
 
-    def _next_id(self) -> RaftID:
+    def _next_raft_id(self) -> RaftID:
         group = self._replica.consensus.group
         waiting = [change.raft_id for change in self._changes]
         return max([0, *group.members, *group.removed, *waiting]) + 1
 
-    def _grant(self, requester: Address, member: Member) -> None:
+    def _accept_join(self, requester: Address, member: Member) -> None:
         joined = RaftMemberConfig(member.raft_id, self._founders, self.members, member.node_id)
         self._out.send(requester, RaftJoined(joined), Channel.CONTROL)
 
@@ -124,11 +126,11 @@ class RaftMembership:
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """Return all members, in order of Raft id."""
-        return self._replica.consensus.group.in_order()
+        """All members of the Raft group, in order of Raft id."""
+        return self._replica.consensus.group.list_members()
 
-    def member_of(self, node: Node) -> Member | None:
-        """Return a node's member. Members from the bootstrap configuration are found by name."""
+    def find_raft_member(self, node: Node) -> Member | None:
+        """Return a node's Raft member, if any. Bootstrap members are looked up by node name."""
         by_name = None
         for member in self.members:
             if member.node_id == node.id:
@@ -137,92 +139,92 @@ class RaftMembership:
                 by_name = member
         return by_name
 
-    def is_own(self, member: Member) -> bool:
+    def is_local_member(self, member: Member) -> bool:
         return member.raft_id == self._replica.consensus.raw.raft.id
 
     def can_remove(self, member: Member) -> bool:
-        """True if the reachable ones of the remaining members are a majority."""
+        """Return True if a majority of the remaining members is reachable."""
         others = [peer for peer in self.members if peer.raft_id != member.raft_id]
-        reachable = sum(self._replica.consensus.reachable(other.raft_id) for other in others)
+        reachable = sum(self._replica.consensus.is_reachable(other.raft_id) for other in others)
         return reachable >= len(others) // 2 + 1
 
     def remove(self, member: Member) -> None:
         """Queue the removal of a member."""
         if all(change.raft_id != member.raft_id for change in self._changes):
-            self._queue(_Change(member.raft_id))
+            self._queue_change(_MembershipChange(member.raft_id))
 
     def transfer_leadership(self) -> bool:
-        """Transfer leadership to another member. False: none is suitable."""
-        return self._replica.hand_over() is not None
+        """Start a leadership transfer. Return False if no transfer could be started."""
+        return self._replica.transfer_leadership() is not None
 
     # ── queue of changes ─────────────────────────────────────────────────────────────────────
 
     def on_members_changed(self) -> None:
-        """Answer the request whose change has been applied."""
+        """Respond to the request whose change was applied, and schedule the next change."""
         if not self._changes:
             return
         change = self._changes[0]
         is_member = change.raft_id in member_ids(self._replica.consensus.membership)
         if is_member == (change.new_member is not None):
             self._changes.popleft()
-            self._under_way = False
+            self._is_in_flight = False
             if change.new_member is not None:
-                self._grant(change.requester, change.new_member)
+                self._accept_join(change.requester, change.new_member)
         # later, because Raft accepts the next change only after this entry's whole batch is applied
-        self._retry(0)
+        self._schedule_retry(0)
 
     def on_timer(self, name: str) -> None:
-        """Try the next change again, or refuse a machine whose address doesn't answer."""
+        """Retry the next membership change, or refuse a join whose health check timed out."""
         if name == _RETRY.name:
             self._retrying = False
-            self._propose()
+            self._propose_next_change()
             return
         source, request = self._probed.pop(name.partition("/")[2], ("", None))
         if request is not None:
-            self._refuse(source, "unavailable", UNREACHABLE_TEXT)
+            self._refuse_join(source, "unavailable", UNREACHABLE_TEXT)
 
     def stop(self) -> None:
         """Refuse all requests, because leadership is lost."""
         requesters = [source for source, _ in self._probed.values()]
         requesters += [change.requester for change in self._changes if change.requester]
         for requester in requesters:
-            self._refuse(requester, "unavailable", LOST_LEADERSHIP)
+            self._refuse_join(requester, "unavailable", LOST_LEADERSHIP)
         for address in self._probed:
-            self._out.cancel_timer(_probe_key(address))
+            self._out.cancel_timer(_make_probe_timer_key(address))
         self._probed.clear()
         self._changes.clear()
-        self._under_way = False
+        self._is_in_flight = False
 
-    def _queue(self, change: _Change) -> None:
+    def _queue_change(self, change: _MembershipChange) -> None:
         self._changes.append(change)
-        self._propose()
+        self._propose_next_change()
 
-    def _propose(self) -> None:
-        if not self._changes or self._under_way:
+    def _propose_next_change(self) -> None:
+        if not self._changes or self._is_in_flight:
             return
         change = self._changes[0]
         new_member = change.new_member
         if new_member is not None and self._is_demoted(new_member.node_id):
             self._changes.popleft()
-            self._refuse(change.requester, "failed precondition", DEMOTED_TEXT)
-            self._propose()
+            self._refuse_join(change.requester, "failed precondition", DEMOTED_TEXT)
+            self._propose_next_change()
             return
         if new_member is None:
             index = self._replica.consensus.propose_change(remove(change.raft_id))
         else:
-            wanted = add_voter(change.raft_id)
-            index = self._replica.consensus.propose_change(wanted, (new_member,))
-        self._under_way = index is not None
+            conf_change = add_voter(change.raft_id)
+            index = self._replica.consensus.propose_change(conf_change, (new_member,))
+        self._is_in_flight = index is not None
         if index is None:
-            self._retry(RETRY_DELAY)
+            self._schedule_retry(RETRY_DELAY)
 
-    def _retry(self, delay: Duration) -> None:
+    def _schedule_retry(self, delay: Duration) -> None:
         if self._changes and not self._retrying:
             self._retrying = True
             self._out.set_timer(_RETRY, delay)
 
 
-def _probe_key(address: Address) -> TimerKey:
+def _make_probe_timer_key(address: Address) -> TimerKey:
     return TimerKey(MEMBERSHIP_TIMER, 0, f"probe/{address}")
 
 
@@ -233,15 +235,15 @@ TRANSFER_TIMEOUT: Duration = 25 * SECOND
 """Source: swarmkit manager/state/raft/raft.go (reqTimeout): 5 s and two election timeouts."""
 
 
-def set_role(node_id: str, role: NodeRole, tx: Tx) -> None:
-    """Give a node the role that its spec asks for, unless either has changed meanwhile."""
+def set_observed_role(node_id: str, role: NodeRole, tx: Tx) -> None:
+    """Set a node's observed role, unless it has that role already or its desired role changed."""
     node = tx.get(Node, node_id)
-    if node is not None and node.spec.role is role is not node.role:
+    if node is not None and node.spec.role is role and node.role is not role:
         tx.update(replace(node, role=role))
 
 
 class RoleManager(ControlLoop):
-    """Changes the roles of nodes to what their specs ask for, together with the Raft group.
+    """Promotes and demotes nodes to their desired roles, and keeps the Raft membership in sync.
 
         desired MANAGER, is WORKER ──> role := MANAGER         (the node then joins the Raft group)
         desired WORKER, is MANAGER ──> is it a Raft member? ──no──> role := WORKER
@@ -249,12 +251,12 @@ class RoleManager(ControlLoop):
                                                     is it this leader? transfer leadership first
                                                     else: remove the member; then change the role
 
-    A node is checked when its object changes, and every 5 s while something is left to do.
+    A node is checked when its object changes, and every 5 s while a change is pending.
 
     Invariants:
         I1. A member of the Raft group keeps the role of a manager. A worker that has joined the
             group (it asked before it learned of its demotion) is removed from it.
-        I2. A member is never removed if the remaining reachable members are no majority.
+        I2. A member is never removed if the remaining reachable members would not form a quorum.
 
     Source: swarmkit manager/role_manager.go.
     """
@@ -273,15 +275,15 @@ class RoleManager(ControlLoop):
         self._ticking = False
 
     def start(self) -> None:
-        """Check all nodes, and remove members whose nodes are gone.
+        """Reconcile the roles of all nodes, and remove the Raft members of deleted nodes.
 
         Members from the bootstrap configuration may have no node object yet.
         """
         for node in self._store.find(Node):
-            self._check(node)
+            self._reconcile_role(node)
         for member in self._membership.members:
             if member.node_id and self._store.get(Node, member.node_id) is None:
-                self._remove_gone(member)
+                self._remove_obsolete_member(member)
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
@@ -289,33 +291,33 @@ class RoleManager(ControlLoop):
             if type(node) is not Node:
                 continue
             if not isinstance(change, Deleted):
-                self._check(node)
+                self._reconcile_role(node)
                 continue
             self._pending.pop(node.id, None)
-            member = self._membership.member_of(node)
+            member = self._membership.find_raft_member(node)
             if member is not None:
-                self._remove_gone(member)
+                self._remove_obsolete_member(member)
 
     def on_timer(self, name: str) -> None:
         self._ticking = False
         for node_id in tuple(self._pending):
             node = self._store.get(Node, node_id)
-            assert node is not None, "deleted nodes are not pending"
-            self._check(node)
+            assert node is not None, "a node with a pending role change is missing from the store"
+            self._reconcile_role(node)
         gone, self._gone = self._gone, {}
         for member in gone:
             node = self._store.get(Node, member.node_id) if member.node_id else None
-            wanted = node is not None and node.spec.role is NodeRole.MANAGER
-            if member in self._membership.members and not wanted:
-                self._remove_gone(member)
+            is_manager = node is not None and node.spec.role is NodeRole.MANAGER
+            if member in self._membership.members and not is_manager:
+                self._remove_obsolete_member(member)
 
     def stop(self) -> None:
-        self._out.cancel_timer(self._key("reconcile"))
+        self._out.cancel_timer(self._make_timer_key("reconcile"))
         self._pending.clear()
         self._gone.clear()
 
-    def _check(self, node: Node) -> None:
-        """Change a node's role, or take the next step towards that."""
+    def _reconcile_role(self, node: Node) -> None:
+        """Promote or demote a node to its desired role, or take the next step towards that role."""
         if node.role is node.spec.role:
             self._pending.pop(node.id, None)
             if node.role is NodeRole.WORKER:
@@ -324,16 +326,16 @@ class RoleManager(ControlLoop):
         if node.spec.role is NodeRole.MANAGER:
             self._set_role(node, NodeRole.MANAGER)
             return
-        member = self._membership.member_of(node)
+        member = self._membership.find_raft_member(node)
         if member is None:
             self._set_role(node, NodeRole.WORKER)
             return
         self._pending[node.id] = None
-        self._remove(member)
-        self._check_again()
+        self._remove_member(member)
+        self._schedule_reconciliation()
 
     def _set_role(self, node: Node, role: NodeRole) -> None:
-        self._store.update(NamedWrite("roles.set_role", partial(set_role, node.id, role)))
+        self._store.update(NamedWrite("roles.set_role", partial(set_observed_role, node.id, role)))
 
     def _remove_worker(self, node: Node) -> None:
         """Remove a worker from the Raft group.
@@ -342,12 +344,12 @@ class RoleManager(ControlLoop):
         """
         for member in self._membership.members:
             if member.node_id == node.id:
-                self._remove_gone(member)
+                self._remove_obsolete_member(member)
 
-    def _remove(self, member: Member) -> None:
+    def _remove_member(self, member: Member) -> None:
         if not self._membership.can_remove(member):
             return
-        if self._membership.is_own(member):
+        if self._membership.is_local_member(member):
             now = self._out.now.mono
             if self._transferring_since is None and self._membership.transfer_leadership():
                 self._transferring_since = now
@@ -358,13 +360,13 @@ class RoleManager(ControlLoop):
                 return
         self._membership.remove(member)
 
-    def _remove_gone(self, member: Member) -> None:
-        """Remove a member whose node is deleted or a worker, now or later."""
+    def _remove_obsolete_member(self, member: Member) -> None:
+        """Remove the Raft member of a deleted or demoted node, retrying later if necessary."""
         self._gone[member] = None
-        self._remove(member)
-        self._check_again()
+        self._remove_member(member)
+        self._schedule_reconciliation()
 
-    def _check_again(self) -> None:
+    def _schedule_reconciliation(self) -> None:
         if not self._ticking:
             self._ticking = True
-            self._out.set_timer(self._key("reconcile"), RECONCILE_INTERVAL)
+            self._out.set_timer(self._make_timer_key("reconcile"), RECONCILE_INTERVAL)

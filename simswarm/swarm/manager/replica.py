@@ -6,23 +6,23 @@ A write to the store becomes one log entry, a `Proposal`. Every manager applies 
 entry to its store's tables (one per kind of object). The one that proposed it needn't decode the
 changes, and tells the store that the write is done.
 
-Becoming leader has two steps. After a won election (`on_elected`) this manager may still lack
+Becoming leader has two steps. After a won election (`on_elected`) this manager may be missing
 entries that its predecessors committed. It leads (`on_leading`) and proposes once it has applied
 everything that was in its log at that moment, including its own no-op.
 
 Invariants:
     I1. Leadership is announced when applied >= last index at the moment of election.
-    I2. At most one proposal is in progress. If leadership is lost, its owner is told that it
+    I2. At most one proposal is in progress. If leadership is lost, its owner is notified that it
         failed. The entry may still be committed, and is then applied like any other.
 
 If a write waits too long for its commit, and blocks all others, the leader transfers its
 leadership: the other managers may still reach each other. Writes wait during a transfer, because it
-may fail: a control loop whose write is refused takes the leadership for lost, and stops.
+may fail: a control loop whose write is refused assumes that leadership is lost, and stops.
 
 Source: swarmkit manager/state/raft/raft.go (processInternalRaftRequest, caughtUp, ChangesBetween,
 Run).
-Not here: Raft and its log (`raftmember/`), a leader's work (`manager.py`), the admission of
-members (`raft_membership.py`).
+Raft and its log are implemented in `raftmember/`, the leader's work in `manager.py`, and the
+admission of members in `raft_membership.py`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member, NodeConfig, RaftMemberConfig
 from simswarm.swarm.model.defaults import MAX_PROPOSAL_BYTES, WEDGED_HANDOVER_PERIOD
 from simswarm.swarm.model.objects import StoredObject
-from simswarm.swarm.pki.datakeys import parse_key
+from simswarm.swarm.pki.datakeys import parse_unlock_key
 from simswarm.swarm.raft import (
     Entry,
     EntryKind,
@@ -58,7 +58,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.codec import DECODE_ERRORS, Proposal
 
 SLICE_OBJECTS = 200
-"""Number of objects encoded per step, which takes about a millisecond."""
+"""The number of objects per snapshot slice. Encoding one slice takes about a millisecond."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _objects: msgspec.msgpack.Decoder[tuple[StoredObject, ...]] = msgspec.msgpack.Decoder(
@@ -76,13 +76,13 @@ def encode_objects(
     """
     objects = [rows[id] for rows in tables for id in sorted(rows)]
     slices = [_encode(tuple(objects[:slice_objects]))]
-    for at in range(slice_objects, len(objects), slice_objects):
+    for start in range(slice_objects, len(objects), slice_objects):
         yield
-        slices.append(_encode(tuple(objects[at : at + slice_objects])))
+        slices.append(_encode(tuple(objects[start : start + slice_objects])))
     return frame_file(tuple(slices))
 
 
-def objects_of(data: bytes) -> tuple[StoredObject, ...]:
+def decode_objects(data: bytes) -> tuple[StoredObject, ...]:
     """Decode a snapshot's data.
 
     Raises:
@@ -91,16 +91,16 @@ def objects_of(data: bytes) -> tuple[StoredObject, ...]:
     recovered = recover(data, "snapshot")
     if recovered.torn_bytes or not data:
         raise StorageCorrupt("snapshot: the data is not whole")
-    found: list[StoredObject] = []
-    for piece in recovered.records:
+    objects: list[StoredObject] = []
+    for record in recovered.records:
         try:
-            found += _objects.decode(piece)
+            objects += _objects.decode(record)
         except DECODE_ERRORS as error:
             raise StorageCorrupt(f"snapshot with an object of an unknown kind: {error}") from None
-    return tuple(found)
+    return tuple(objects)
 
 
-__all__ = ["LOST_LEADERSHIP", "RAFT_TIMER", "TOO_LARGE", "Commit", "LeadershipOwner", "Replica"]
+__all__ = ["LOST_LEADERSHIP", "RAFT_TIMER", "TOO_LARGE", "Commit", "LeadershipListener", "Replica"]
 
 LOST_LEADERSHIP = "raft: failed to process the request: node lost leader status"
 """Source: swarmkit manager/state/raft/raft.go ErrLostLeadership."""
@@ -110,17 +110,20 @@ TOO_LARGE = "raft: raft message is too large and can't be sent"
 _PROPOSALS_PER_TERM = 1 << 32
 
 
-class LeadershipOwner(Protocol):
-    """Receives the changes of leadership and membership."""
+class LeadershipListener(Protocol):
+    """The callbacks through which a replica reports leadership and membership changes."""
 
     def on_elected(self) -> None:
-        """Handle a won election. The store may still lack committed entries."""
+        """Handle a won election. The store may still be missing committed entries."""
 
     def on_leading(self) -> None:
         """Start a leader's work, now that the store is up to date."""
 
     def on_leadership_lost(self) -> None:
-        """Handle lost leadership, perhaps before `on_leading`. Queued writes are refused next."""
+        """Handle the loss of leadership, which may happen before `on_leading` was called.
+
+        All queued store writes are refused after this call.
+        """
 
     def on_members_changed(self) -> None:
         """Handle a change of the Raft group's members."""
@@ -130,7 +133,7 @@ class LeadershipOwner(Protocol):
 
 
 class Commit(Value, frozen=True):
-    """One entry's changes. `index` is the version of the tables after it."""
+    """The store changes of one committed log entry. `index` is the resulting store version."""
 
     index: Index
     changes: tuple[ObjectChange, ...]
@@ -145,7 +148,7 @@ class _PendingProposal(Value, frozen=True):
 
 
 class Replica:
-    """One manager's store and member of the Raft group."""
+    """One manager's replica of the cluster state: its store and its Raft member."""
 
     def __init__(
         self,
@@ -153,7 +156,7 @@ class Replica:
         disk: Mapping[str, bytes],
         out: Outbox,
         entropy: Entropy,
-        owner: LeadershipOwner,
+        owner: LeadershipListener,
         raft_member: RaftMemberConfig,
     ) -> None:
         """Recover from the node's files.
@@ -177,7 +180,12 @@ class Replica:
         """Earliest time at which a blocked store may cause another transfer of leadership."""
         self.store = Store(self, self._now)
         self.consensus = Consensus(
-            _settings(config, raft_member), disk, out, entropy, state_machine=self, owner=self
+            _build_consensus_settings(config, raft_member),
+            disk,
+            out,
+            entropy,
+            state_machine=self,
+            owner=self,
         )
         self._raft = self.consensus.raw.raft
 
@@ -187,7 +195,7 @@ class Replica:
         self.consensus.on_timer(name)
         self.store.pump()  # a transfer may have timed out
         if self.is_leading and self.store.is_wedged():
-            self._on_wedged()
+            self._on_store_wedged()
 
     def shutdown(self) -> None:
         """Stop leading, and shut the Raft member down."""
@@ -195,7 +203,7 @@ class Replica:
         self.consensus.shutdown()
 
     def check_invariants(self) -> None:
-        """Check what must hold between steps. Cheap enough to be called after each one."""
+        """Assert the invariants that must hold between steps. Cheap enough to run on every step."""
         raft = self._raft
         self.consensus.check_invariants()
         if not self.consensus.halted:
@@ -207,7 +215,7 @@ class Replica:
             assert self.is_leading
             assert raft.applied < self._under_way.index <= raft.last_index
 
-    def changes_between(self, after: Index, to: Index) -> list[Commit]:
+    def list_commits_between(self, after: Index, to: Index) -> list[Commit]:
         """Return the commits with `after` < index <= `to`, except those that changed nothing.
 
         Raises:
@@ -221,20 +229,20 @@ class Replica:
         if after < log.compacted_index:
             raise NoHistory("requested index is unavailable due to compaction")
         commits = [
-            Commit(entry.index, self._changes(entry)) for entry in log.entries(after + 1, to)
+            Commit(entry.index, self._decode_changes(entry)) for entry in log.entries(after + 1, to)
         ]
         return [commit for commit in commits if commit.changes]
 
-    def hand_over(self) -> Member | None:
+    def transfer_leadership(self) -> Member | None:
         """Start to transfer leadership to a random reachable voter; return it, or None on failure.
 
-        Swarm means to choose the member that has been active longest, but never stores the time of
+        Swarm tries to choose the member that has been active longest, but never stores the time of
         the first one that it looks at. So it keeps that one, and the order is arbitrary (swarmkit
         manager/state/raft/transport, longestActive).
         """
         raft, consensus = self._raft, self.consensus
         others = (peer for peer in sorted(raft.voter_peers) if peer != raft.id)
-        candidates = [peer for peer in others if consensus.reachable(peer)]
+        candidates = [peer for peer in others if consensus.is_reachable(peer)]
         if not candidates:
             return None
         chosen = self._entropy.choice(candidates)
@@ -242,12 +250,12 @@ class Replica:
             consensus.group.members[chosen] if consensus.raw.transfer_leadership(chosen) else None
         )
 
-    def _on_wedged(self) -> None:
+    def _on_store_wedged(self) -> None:
         now = self._out.now.mono
         if now < self._next_handover:
             return
         self._next_handover = now + WEDGED_HANDOVER_PERIOD
-        successor = self.hand_over()
+        successor = self.transfer_leadership()
         self._out.observe("store.wedged", successor=None if successor is None else successor.name)
 
     # ── the store's proposer ─────────────────────────────────────────────────────────────────
@@ -278,12 +286,12 @@ class Replica:
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
     def on_soft_state(self, soft: SoftState) -> None:
-        was, self._role = self._role, soft.role
-        if soft.role is Role.LEADER and was is not Role.LEADER:
+        previous_role, self._role = self._role, soft.role
+        if soft.role is Role.LEADER and previous_role is not Role.LEADER:
             self._catch_up = self._raft.last_index
             self._proposals = 0
             self._owner.on_elected()
-        elif was is Role.LEADER and soft.role is not Role.LEADER:
+        elif previous_role is Role.LEADER and soft.role is not Role.LEADER:
             self._catch_up = None
             self.is_leading = False
             self._under_way = None
@@ -291,7 +299,7 @@ class Replica:
             self.store.refuse(NotLeader(LOST_LEADERSHIP))
 
     def on_idle(self) -> bool:
-        """Start to lead if this manager is elected and has caught up; return True if it starts."""
+        """Assume leadership if this manager is elected and has caught up. Return True if it did."""
         if self._catch_up is None or self._raft.applied < self._catch_up:
             return False
         self._catch_up = None
@@ -318,15 +326,15 @@ class Replica:
         """Apply one committed entry.
 
         Raises:
-            StorageCorrupt: this version doesn't know the entry's kind.
+            StorageCorrupt: the entry's kind is unknown to this version.
         """
-        own = self._under_way
-        if own is not None and own.index == entry.index and own.term == entry.term:
+        pending = self._under_way
+        if pending is not None and pending.index == entry.index and pending.term == entry.term:
             self._under_way = None
-            self.store.apply(own.changes, entry.index)
+            self.store.apply(pending.changes, entry.index)
             self.store.finish()
         else:
-            self.store.apply(self._changes(entry), entry.index)
+            self.store.apply(self._decode_changes(entry), entry.index)
 
     def capture(self) -> Capture:
         """Return an encoder of the store's current state."""
@@ -338,17 +346,17 @@ class Replica:
         Raises:
             StorageCorrupt: the data is damaged.
         """
-        self.store.restore(objects_of(data), index)
+        self.store.restore(decode_objects(data), index)
 
     def _encode_snapshot(self, tables: Sequence[Mapping[str, StoredObject]]) -> Capture:
         data = yield from encode_objects(tables)
         return self._out.share(data)
 
-    def _changes(self, entry: Entry) -> tuple[ObjectChange, ...]:
+    def _decode_changes(self, entry: Entry) -> tuple[ObjectChange, ...]:
         """Return an entry's changes.
 
         Raises:
-            StorageCorrupt: this version doesn't know the entry's kind: stop, never skip.
+            StorageCorrupt: the entry's kind is unknown. Skipping it would make replicas diverge.
         """
         if entry.kind is not EntryKind.NORMAL or not entry.data:
             return ()
@@ -358,7 +366,7 @@ class Replica:
         return self._out.now
 
 
-def _settings(config: NodeConfig, raft_member: RaftMemberConfig) -> GroupSettings:
+def _build_consensus_settings(config: NodeConfig, raft_member: RaftMemberConfig) -> GroupSettings:
     settings = config.raft
     raft = RaftConfig(
         raft_member.raft_id,
@@ -373,7 +381,7 @@ def _settings(config: NodeConfig, raft_member: RaftMemberConfig) -> GroupSetting
         raft,
         (*raft_member.founders, *raft_member.members),
         settings.tick,
-        parse_key(config.unlock_key) if config.unlock_key else b"",
+        parse_unlock_key(config.unlock_key) if config.unlock_key else b"",
         segment_bytes=settings.segment_bytes,
         snapshot_interval=settings.snapshot_interval,
         snapshot_keep=settings.snapshot_keep,

@@ -15,7 +15,7 @@ from simswarm.swarm.wire.forward import FromLeader
 
 
 class Route(Value, frozen=True):
-    """The way to an agent at `origin`: directly, or if `via` is set, through that manager."""
+    """The network route to an agent: its address (`origin`), and the relaying manager (`via`)."""
 
     origin: Address
     via: Address = ""
@@ -31,17 +31,17 @@ def send_to_agent(out: Outbox, route: Route, message: Value, channel: Channel) -
 
 
 class CallerRef(Value, frozen=True):
-    """A client's call: number `id` at this manager, or if `via` is set, at that manager."""
+    """A reference to a client call: its id and, if forwarded, the forwarding manager (`via`)."""
 
     id: int
     via: Address = ""
 
 
-class Answers(Protocol):
-    """Sends answers to clients. Answers to a client that is gone are dropped."""
+class Responder(Protocol):
+    """Sends responses to clients. Responses to a disconnected client are dropped."""
 
-    def answer(self, caller: CallerRef, result: Result) -> None:
-        """Send the answer, or the last part of one."""
+    def respond(self, caller: CallerRef, result: Result) -> None:
+        """Send the response, or the final part of a streamed response."""
 
     def send_part(self, caller: CallerRef, part: Result) -> None:
-        """Send a part of an answer; more will follow."""
+        """Send one part of a streamed response. More parts will follow."""

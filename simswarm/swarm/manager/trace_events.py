@@ -2,15 +2,15 @@
 
 A manager records from the moment when it wins an election, because entries of its predecessor are
 committed then. The predecessor may have committed and recorded some of them already, just before it
-failed. Every record contains the `index` of its entry, so that whoever collects the records of a
-swarm can drop duplicates.
+failed. Every record contains the `index` of its entry, so that the collector of a swarm's
+records can drop duplicates.
 
 Invariants:
     I1. Each change makes one record. The records of one entry come from one manager, in the order
         of its changes.
     I2. Fields have the order and meaning that `docs/trace-format.md` defines.
 
-Not here: records of nodes (`engine.*`) and of Raft (`replica.py`).
+Engine records (`engine.*`) and Raft records are emitted elsewhere.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Protocol
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task
-from simswarm.swarm.model.specs import ReplicatedJob, mode_word, task_count
+from simswarm.swarm.model.specs import ReplicatedJob, format_mode, get_desired_task_count
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
 
@@ -30,25 +30,25 @@ _NODE_RECORDS = {
     "node.availability": attrgetter("spec.availability"),
     "node.role": attrgetter("role"),
 }
-"""The kinds of records about a node, and the field that each one follows."""
+"""The kinds of trace records about a node, each with the node field whose changes it reports."""
 
 
-class Objects(Protocol):
-    """The objects after a change: a store."""
+class ObjectReader(Protocol):
+    """Read access to the stored objects after a change. Implemented by the store."""
 
     def get(self, kind: type[T], id: str) -> T | None: ...
 
 
-class Records(Protocol):
-    """The receiver of records: an outbox."""
+class TraceSink(Protocol):
+    """A sink for trace records. Implemented by the outbox."""
 
     def observe(self, kind: str, **fields: Field) -> None: ...
 
 
 class TraceObserver:
-    """Watches the store while this manager leads or is about to."""
+    """Emits trace records for store changes, from this manager's election until it steps down."""
 
-    def __init__(self, store: Objects, out: Records) -> None:
+    def __init__(self, store: ObjectReader, out: TraceSink) -> None:
         self._store = store
         self._out = out
         self._removed: dict[str, str] = {}
@@ -72,7 +72,7 @@ class TraceObserver:
         if type(change) is Deleted:
             self._record_task("task.removed", task, ("state", state), ("index", index))
             return
-        old = _old(change, task)
+        old = _get_previous_object(change, task)
         texts = ("message", status.message), ("error", status.error)
         if (
             old is not None
@@ -98,13 +98,13 @@ class TraceObserver:
         identity = (
             ("task", task.id),
             ("service", task.service_name),
-            ("slot", self._slot(task)),
-            ("assigned", self._node_name(task.node_id)),
+            ("slot", self._get_slot_number(task)),
+            ("assigned", self._get_node_name(task.node_id)),
         )
         self._out.observe(kind, **dict(identity + fields))
 
-    def _slot(self, task: Task) -> int | None:
-        """Return the slot to show. None: the service has one task per node. Jobs count from 0."""
+    def _get_slot_number(self, task: Task) -> int | None:
+        """Return the slot number to record, or None for per-node tasks. Job slots start at 0."""
         if task.slot or task.job_iteration is None:
             return task.slot or None
         service = self._store.get(Service, task.service_id)
@@ -114,7 +114,7 @@ class TraceObserver:
         if isinstance(change, Deleted):
             self._out.observe("node.removed", subject=node.name, index=index)
             return
-        old = _old(change, node)
+        old = _get_previous_object(change, node)
         for kind, read in _NODE_RECORDS.items():
             if old is None or read(old) != read(node):
                 changed: dict[str, Field] = {
@@ -125,21 +125,23 @@ class TraceObserver:
                 self._out.observe(kind, subject=node.name, **changed, index=index)
 
     def _on_service(self, service: Service, change: Change, index: int) -> None:
-        old = _old(change, service)
+        old = _get_previous_object(change, service)
         if isinstance(change, Deleted):
             self._record_spec(service, "remove", index)
             return
         if old is None or old.spec != service.spec:
             self._record_spec(service, "create" if old is None else "update", index)
-        was = None if old is None or old.update_status is None else old.update_status
-        now = service.update_status
-        if (was and was.state) != (now and now.state):
+        old_status = None if old is None else old.update_status
+        old_state = None if old_status is None else old_status.state
+        status = service.update_status
+        state = None if status is None else status.state
+        if old_state != state:
             self._out.observe(
                 "service.update",
                 service=service.spec.name,
-                **{"from": None if was is None else was.state.name.lower()},
-                to=None if now is None else now.state.name.lower(),
-                message="" if now is None else now.message,
+                **{"from": None if old_state is None else old_state.name.lower()},
+                to=None if state is None else state.name.lower(),
+                message="" if status is None else status.message,
                 index=index,
             )
 
@@ -149,21 +151,21 @@ class TraceObserver:
             "service.spec",
             service=service.spec.name,
             action=action,
-            mode=mode_word(mode),
-            replicas=task_count(mode),
+            mode=format_mode(mode),
+            replicas=get_desired_task_count(mode),
             image=service.spec.task.container.image,
             index=index,
         )
 
-    def _node_name(self, node_id: str) -> str | None:
+    def _get_node_name(self, node_id: str) -> str | None:
         if not node_id:
             return None
         node = self._store.get(Node, node_id)
         return self._removed.get(node_id, node_id) if node is None else node.name
 
 
-def _old(change: Change, item: T) -> T | None:
-    """Return the object before the change. None: it was created or deleted."""
+def _get_previous_object(change: Change, item: T) -> T | None:
+    """Return the object before the change, or None if the change created or deleted it."""
     if isinstance(change, Updated):
         assert isinstance(change.old, type(item))
         return change.old

@@ -1,11 +1,11 @@
-"""Has CSI plugins create cluster volumes, publish them to nodes, unpublish and delete them.
+"""Calls CSI plugins to create, publish, unpublish and delete cluster volumes.
 
     no info yet            ──create──>    info
     PENDING_PUBLISH        ──publish──>   PUBLISHED
     PENDING_UNPUBLISH      ──unpublish──> (no publication)
     pending_delete         ──delete──>    (no volume)
 
-Failed commands are repeated forever (`base/volume_queue.py`). The error is shown in the publication
+Failed commands are retried forever (`base/volume_queue.py`). The error is shown in the publication
 and in the trace. A volume that is removed before it was created is created first.
 
 Invariants:
@@ -16,8 +16,8 @@ Invariants:
 Source: swarmkit manager/csi/manager.go. There the list of publications is written back as it was
 read, which can undo changes that the scheduler made meanwhile. Here only the requested publications
 change.
-Not here: which node needs a volume (`scheduler`), nodes that release one (`dispatcher`), what a
-plugin does with secrets.
+The `scheduler` decides which nodes need a volume, and the `dispatcher` records its release by a
+node. A plugin's use of secrets is not modeled.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from typing import ClassVar
 
 from simswarm.swarm.base.engine import CallVolumePlugin, Done, Failed, Outcome, VolumeOperation
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.base.volume_queue import Answer, VolumeQueue
+from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.objects import Node, Volume
 from simswarm.swarm.model.volumes import Publication, PublishState, VolumeInfo
@@ -35,19 +35,19 @@ from simswarm.swarm.store import Change, Deleted, Tx, Write
 from simswarm.swarm.store import Outcome as WriteOutcome
 
 
-class WritePluginResults(Value, frozen=True):
-    """Stores what a plugin has done for a volume, or its error."""
+class PluginResultsWrite(Value, frozen=True):
+    """A store write that records the results of CSI plugin calls for one volume."""
 
     name: ClassVar[str] = "volumeplugins.answers"
     id: str
-    answers: tuple[Answer, ...]
+    results: tuple[PluginResult, ...]
 
     def __call__(self, tx: Tx) -> None:
         volume = tx.get(Volume, self.id)
         if volume is None:
             return
         new = volume
-        for command, outcome in self.answers:
+        for command, outcome in self.results:
             if command.operation == "delete":
                 if isinstance(outcome, Done):
                     tx.delete(Volume, self.id)
@@ -56,7 +56,7 @@ class WritePluginResults(Value, frozen=True):
                 if isinstance(outcome, Done):
                     new = replace(new, info=VolumeInfo(command.volume))
             else:
-                new = _with_result(new, command, outcome)
+                new = _apply_publish_result(new, command, outcome)
         if new != volume:
             tx.update(new)
 
@@ -80,7 +80,7 @@ class VolumePlugins(ControlLoop):
                 self._volume_queue.put(change.object.id)
 
     def on_timer(self, name: str) -> None:
-        """Repeat a command, or stop waiting for one."""
+        """Retry a failed plugin command, or time out a pending command."""
         self._volume_queue.on_timer(name)
 
     def on_result(self, id: int, outcome: Outcome) -> None:
@@ -89,12 +89,12 @@ class VolumePlugins(ControlLoop):
     def stop(self) -> None:
         self._volume_queue.stop()
 
-    def volume_commands(self, id: str) -> Sequence[CallVolumePlugin]:
-        """Return the commands that a volume needs now."""
+    def get_volume_commands(self, id: str) -> Sequence[CallVolumePlugin]:
+        """Return the CSI plugin commands that the volume's current state requires."""
         volume = self._store.get(Volume, id)
         if volume is None:
             return ()
-        assert volume.spec.driver is not None, "the control API requires a driver"
+        assert volume.spec.driver is not None, "expected the cluster volume to have a driver"
         plugin, name = volume.spec.driver.name, volume.spec.name
         if volume.info is None:
             return (CallVolumePlugin(plugin, "create", name),)
@@ -106,21 +106,18 @@ class VolumePlugins(ControlLoop):
             if publication.state in _COMMANDS
         ]
 
-    def on_answers(self, id: str, answers: tuple[Answer, ...]) -> None:
+    def on_results(self, id: str, results: tuple[PluginResult, ...]) -> None:
         """Record and store a plugin's results."""
-        for command, outcome in answers:
+        for command, outcome in results:
             node = self._store.get(Node, command.node)
             name = None if node is None else node.name
             self._volume_queue.observe(command, outcome, name)
-        self._store.update(WritePluginResults(id, answers), self)
+        self._store.update(PluginResultsWrite(id, results), self)
 
     def on_outcome(self, write: Write, outcome: WriteOutcome) -> None:
-        """Continue with the next volume.
-
-        The change made by this write doesn't queue the volume again, as it may in Swarm.
-        """
-        assert isinstance(write, WritePluginResults)
-        failed = any(isinstance(answer, Failed) for _, answer in write.answers)
+        """Continue with the next volume after the plugin's results were committed or refused."""
+        assert isinstance(write, PluginResultsWrite)
+        failed = any(isinstance(result, Failed) for _, result in write.results)
         self._volume_queue.done(failed=failed or outcome.error is not None)
 
 
@@ -130,20 +127,23 @@ _COMMANDS: Mapping[PublishState, VolumeOperation] = {
 }
 
 
-def _with_result(volume: Volume, command: CallVolumePlugin, outcome: Outcome) -> Volume:
+def _apply_publish_result(volume: Volume, command: CallVolumePlugin, outcome: Outcome) -> Volume:
     """Return the volume after a plugin has tried to publish or unpublish it."""
-    known = volume.publication_on(command.node)
-    if known is None or _COMMANDS.get(known.state) != command.operation:
+    target = volume.find_publication(command.node)
+    if target is None or _COMMANDS.get(target.state) != command.operation:
         return volume
-    after: tuple[Publication, ...]
+    replacement: tuple[Publication, ...]
     if isinstance(outcome, Failed):
         action = f"{command.operation}ing"
-        after = (replace(known, message=f"error {action} volume: {outcome.error}"),)
+        replacement = (replace(target, message=f"error {action} volume: {outcome.error}"),)
     elif command.operation == "publish":
-        after = (Publication(command.node, PublishState.PUBLISHED),)
+        replacement = (Publication(command.node, PublishState.PUBLISHED),)
     else:
-        after = ()
-    kept = [
-        after if publication is known else (publication,) for publication in volume.publications
-    ]
-    return replace(volume, publications=tuple(publication for part in kept for publication in part))
+        replacement = ()
+    publications: list[Publication] = []
+    for publication in volume.publications:
+        if publication is target:
+            publications.extend(replacement)
+        else:
+            publications.append(publication)
+    return replace(volume, publications=tuple(publications))

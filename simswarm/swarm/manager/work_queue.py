@@ -1,12 +1,12 @@
-"""The base of all control loops, and the queue of their writes: one at a time, in bounded batches.
+"""Base classes for the leader's control loops, which write to the store in bounded batches.
 
 A loop marks what needs work and queues the stage that handles it. When the write runs, on the
-latest committed state, the loop performs the stage as far as the batch has room. After the commit
+latest committed state, the loop performs the stage until the batch is full. After the commit
 the loop queues the stages that still have work.
 
     mark ─> add(stage) ─> Store.update ─> perform(stage, batch) ─> committed
                 ^                                                                        │
-                └───────────────── more work ── finished(stage) <────────────────────────┘
+                └──────────── more work ── on_stage_finished(stage) <────────────────────┘
 
 Invariants:
     I1. A loop has at most one write queued or in flight.
@@ -15,7 +15,7 @@ Invariants:
 
 Source: swarmkit manager/state/store/memory.go (Batch, MaxChangesPerTransaction,
 MaxTransactionBytes).
-Not here: the store's own queue (`store/store.py`).
+The store's own write queue is implemented in `store/store.py`.
 """
 
 from __future__ import annotations
@@ -41,25 +41,24 @@ Item = TypeVar("Item")
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def chunks(
+def split_into_chunks(
     items: Sequence[Item], size: int = MAX_CHANGES_PER_TRANSACTION
 ) -> Iterator[tuple[Item, ...]]:
-    """Divide items into runs that fit into one transaction each."""
+    """Split items into chunks that each fit into one transaction."""
     for start in range(0, len(items), size):
         yield tuple(items[start : start + size])
 
 
 class Batch:
-    """A transaction of limited size."""
+    """A store transaction that is limited in its number of changes and its size in bytes."""
 
     def __init__(self, tx: Tx) -> None:
         self.tx = tx
         self._measured = 0
         self._bytes = 0
 
-    def room(self) -> int:
-        """Return the number of changes that still fit; 0 when the batch is full by number or
-        bytes."""
+    def remaining_capacity(self) -> int:
+        """Return the number of changes that still fit; 0 at the count or byte limit."""
         changes = self.tx.changes
         for change in changes[self._measured :]:
             self._bytes += len(_encode(change))
@@ -68,52 +67,52 @@ class Batch:
             return 0
         return max(0, MAX_CHANGES_PER_TRANSACTION - len(changes))
 
-    def room_for(self, item: Value) -> int:
-        """Return the number of changes that still fit if each carries something as large as `item`.
+    def capacity_for(self, item: Value) -> int:
+        """Return how many more changes fit into the batch, assuming each has the size of `item`.
 
-        Where there is room at all, at least 1.
+        The result is at least 1 unless the batch is already full.
         """
-        room = self.room()
-        if room:
-            each = len(_encode(item))
-            room = max(1, min(room, (MAX_BATCH_BYTES - self._bytes) // each))
-        return room
+        capacity = self.remaining_capacity()
+        if capacity:
+            item_bytes = len(_encode(item))
+            capacity = max(1, min(capacity, (MAX_BATCH_BYTES - self._bytes) // item_bytes))
+        return capacity
 
     def take(self, ids: dict[str, None]) -> Iterator[str]:
-        """Remove and yield ids in order, as long as there is room."""
+        """Remove and yield ids in order, until the batch is full."""
         while ids:
             # in chunks, because finding a dict's first key skips all deleted ones before it
             for id in list(islice(ids, MAX_CHANGES_PER_TRANSACTION)):
-                if not self.room():
+                if not self.remaining_capacity():
                     return
                 del ids[id]
                 yield id
 
-    def takes(self, changes: int) -> bool:
-        """True if an item that makes this number of changes fits. An empty batch takes any item."""
-        return changes <= self.room() or not self.tx.changes
+    def can_fit(self, changes: int) -> bool:
+        """Return True if this number of changes fits. An empty batch accepts any number."""
+        return changes <= self.remaining_capacity() or not self.tx.changes
 
 
 class Leadership(NamedTuple):
-    """One leadership of a manager, with the objects that its control loops share."""
+    """The resources and settings that all control loops share during one term as leader."""
 
     store: Store
     out: Outbox
     entropy: Entropy
     epoch: int = 1
-    """Distinguishes the timers of this leadership from earlier ones."""
+    """A counter that distinguishes timers of this leadership term from those of earlier terms."""
     rules: Rules = DEFAULT_RULES
     led_before: int = 0
     """Number of earlier terms in which this process was the leader."""
     long_timer_speedup: int = 1
-    """As in `NodeConfig`."""
+    """The factor by which long timers, such as key rotation, are shortened. See `NodeConfig`."""
 
 
 class ControlLoop:
     """A control loop of the leader: queues work when objects change, and writes to the store."""
 
     owner = ""
-    """Prefix of the names of its writes and timers, and name of its random numbers."""
+    """The loop's name: the prefix of its writes and timers, and the name of its RNG stream."""
 
     def __init__(self, leadership: Leadership) -> None:
         self._store, self._out = leadership.store, leadership.out
@@ -122,7 +121,7 @@ class ControlLoop:
         self._long_timer_speedup = leadership.long_timer_speedup
 
     def start(self) -> None:
-        """Check the whole store, and queue the work that it requires."""
+        """Scan all stored objects when the loop starts, and queue any work that they require."""
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         """React to the changes of one committed entry."""
@@ -134,12 +133,12 @@ class ControlLoop:
     def stop(self) -> None:
         """Cancel all timers, because leadership is lost."""
 
-    def _key(self, name: str) -> TimerKey:
+    def _make_timer_key(self, name: str) -> TimerKey:
         return TimerKey(self.owner, self._epoch, name)
 
 
 class StagedLoop(ControlLoop):
-    """A control loop whose work is divided into stages, which wait for one write after another."""
+    """A control loop whose work is divided into stages that run one store write at a time."""
 
     def __init__(self, leadership: Leadership) -> None:
         super().__init__(leadership)
@@ -150,11 +149,11 @@ class StagedLoop(ControlLoop):
         self.closed = False
 
     def perform(self, stage: str, batch: Batch) -> None:
-        """Do the work of a stage, as far as the batch has room."""
+        """Do the work of a stage until it is done or the batch is full."""
         raise NotImplementedError
 
-    def finished(self, stage: str) -> None:
-        """React to the commit of the stage's changes: `add` the stages that still have work."""
+    def on_stage_finished(self, stage: str) -> None:
+        """Handle the completion of a stage's write. Subclasses queue the remaining work."""
 
     @property
     def is_idle(self) -> bool:
@@ -165,7 +164,7 @@ class StagedLoop(ControlLoop):
         """Queue a stage. Adding it again before it has run changes nothing."""
         if not self.closed:
             self._waiting[stage] = None
-            self._next()
+            self._start_next_stage()
 
     def stop(self) -> None:
         """Drop all queued stages, because leadership is lost."""
@@ -174,22 +173,22 @@ class StagedLoop(ControlLoop):
 
     def on_outcome(self, write: Write, outcome: Outcome) -> None:
         """Continue with the next stage, after the current write is committed or refused."""
-        assert self._current is write, "one write at a time"
+        assert self._current is write, "received an outcome for a write that is not in progress"
         self._current = None
         if isinstance(outcome.error, Unavailable):
             self.closed = True
             self._waiting.clear()
         if not self.closed:
-            self.finished(self._stage)
-            self._next()
+            self.on_stage_finished(self._stage)
+            self._start_next_stage()
 
-    def _next(self) -> None:
+    def _start_next_stage(self) -> None:
         if self._current is None and self._waiting:
             self._stage = next(iter(self._waiting))
             del self._waiting[self._stage]
-            self._current = NamedWrite(f"{self.owner}.{self._stage}", self._perform)
+            self._current = NamedWrite(f"{self.owner}.{self._stage}", self._perform_stage)
             self._store.update(self._current, self)
 
-    def _perform(self, tx: Tx) -> None:
+    def _perform_stage(self, tx: Tx) -> None:
         if not self.closed:
             self.perform(self._stage, Batch(tx))

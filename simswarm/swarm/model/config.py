@@ -1,4 +1,4 @@
-"""The settings that one node starts with. It learns everything else from its disk and its peers.
+"""A node's startup configuration. All other state comes from the node's disk and its peers.
 
 A machine starts outside any swarm. It then initialises or joins one on command, or joins by itself
 if it has a token. Where Raft is tested alone, managers start from a common member list, and one of
@@ -25,8 +25,10 @@ from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 
 
 class RaftSettings(Value, frozen=True):
-    """Raft's clock and limits, named as in Swarm. `tick` is in nanoseconds, `…_ticks` count ticks,
-    and `snapshot_…` count log entries."""
+    """Raft's timing parameters and size limits, named as in Swarm.
+
+    `tick` is in nanoseconds, `…_ticks` count ticks, and `snapshot_…` count log entries.
+    """
 
     tick: Duration = RAFT_TICK
     election_ticks: int = ELECTION_TICKS
@@ -53,9 +55,9 @@ class RaftMemberConfig(Value, frozen=True):
 
     raft_id: int
     founders: tuple[Member, ...]
-    """The members before the first entry of the log: the same for all members."""
+    """The initial members, before the first log entry. Every member has the same list."""
     members: tuple[Member, ...] = ()
-    """The members at the time when this one joined."""
+    """The members of the group at the time when this manager joined."""
     node_id: str = ""
     """The manager's node id; empty in a bootstrap member list without ids."""
 
@@ -67,26 +69,28 @@ class NodeConfig(Value, frozen=True):
     address: Address
     role: NodeRole
     managers: tuple[Address, ...]
-    """Managers that this node asks to join the swarm."""
+    """The addresses of the managers through which this node joins the swarm."""
     members: tuple[Member, ...] = ()
     """The bootstrap member list; empty for workers."""
     campaign: bool = False
-    """Start an election at the first start without waiting: this node initialises the swarm."""
+    """If True, this node initialises the swarm and starts an election on its first boot."""
     description: NodeDescription = NodeDescription()
     raft: RaftSettings = RaftSettings()
     cluster: ClusterSpec = ClusterSpec()
     """The cluster object's initial spec, used by the first leader."""
     unlock_key: str = ""
-    """Unlocks a manager's keys, in the form `SWMKEY-1-…`; empty if it isn't locked."""
+    """The autolock key (`SWMKEY-1-…`) that decrypts a manager's keys; empty if not locked."""
     join_token: str = ""
-    """Lets this node join at its first start, with the role that the token grants."""
+    """The token with which the node joins the swarm on its first start; it determines the role."""
     gossip: bool = False
-    """Take part in the swarm's networks: publish tasks, and resolve the names of others."""
+    """If True, the node runs the gossip protocol for service discovery and overlay networks."""
     lifeguard: bool = True
-    """False: gossip detects failures as plain SWIM does."""
+    """If False, gossip uses plain SWIM failure detection, without the Lifeguard extensions."""
     long_timer_speedup: int = 1
-    """Divides the waits of hours and more: for renewing a certificate, rotating the gossip keys and
-    orphaning the tasks of a node that is down."""
+    """The factor by which timers that normally last hours or days are shortened.
+
+    These are certificate renewal, gossip key rotation, and the orphaning of a down node's tasks.
+    """
 
     def with_cluster(self, spec: ClusterSpec) -> NodeConfig:
         """Return the settings for creating a swarm with this spec."""
@@ -105,7 +109,7 @@ class NodeConfig(Value, frozen=True):
         Raises:
             InvalidSpec: it is not in the list.
         """
-        own = [member for member in self.members if member.name == self.name]
-        if len(own) != 1:
+        matches = [member for member in self.members if member.name == self.name]
+        if len(matches) != 1:
             raise InvalidSpec(f"{self.name} is not in its own member list")
-        return RaftMemberConfig(own[0].raft_id, self.members, node_id=own[0].node_id)
+        return RaftMemberConfig(matches[0].raft_id, self.members, node_id=matches[0].node_id)

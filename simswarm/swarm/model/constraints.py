@@ -8,8 +8,9 @@ Observable quirks of Swarm that are kept: case folding is Unicode's (so `ſ` equ
 key is valid but matches no node, and so is `node.labels.` without a name; an address that can't be
 parsed matches neither `==` nor `!=`.
 
-Source: swarmkit manager/constraint/constraint.go (Parse, Match, NodeMatches). Not here: the users
-of constraints (`manager/scheduler/filters.py`, `manager/orchestrator/tasks.py`, the enforcer).
+Source: swarmkit manager/constraint/constraint.go (Parse, Match, NodeMatches).
+Constraints are applied in `manager/scheduler/filters.py`, `manager/orchestrator/tasks.py` and the
+constraint enforcer.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from collections.abc import Sequence
 from enum import IntEnum
 
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.numerals import whole_number
+from simswarm.swarm.base.numerals import parse_unsigned
 from simswarm.swarm.base.values import Labels, Value, label
 from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import NodeRole
@@ -42,10 +43,10 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 class Subject(IntEnum):
-    """The property of a node that is compared."""
+    """The node attribute that a constraint compares."""
 
     NOTHING = 0
-    """An unknown key: no node matches."""
+    """An unrecognized constraint key, which matches no node."""
     ID = 1
     HOSTNAME = 2
     IP = 3
@@ -67,7 +68,10 @@ _SUBJECTS = {
 
 
 class Constraint(Value, frozen=True):
-    """One parsed expression. `label` is set for label subjects; `value` is the original text."""
+    """A parsed placement constraint, such as `node.labels.disk == ssd`.
+
+    `label` is set if the constraint compares a label; `value` is the original text.
+    """
 
     subject: Subject
     label: str
@@ -81,16 +85,16 @@ def parse(expressions: Sequence[str]) -> tuple[Constraint, ...]:
     Raises:
         InvalidSpec: an expression can't be parsed; with Swarm's message for the first one.
     """
-    return tuple(_parse_one(expression) for expression in expressions)
+    return tuple(_parse_expression(expression) for expression in expressions)
 
 
 def node_matches(constraints: Sequence[Constraint], node: Node) -> bool:
     """True if a node satisfies all constraints."""
-    return all(_matches(constraint, node) for constraint in constraints)
+    return all(_matches_constraint(constraint, node) for constraint in constraints)
 
 
 def satisfies(expressions: Sequence[str], node: Node) -> bool:
-    """True if a node satisfies all expressions; invalid ones are ignored."""
+    """Return True if a node satisfies all expressions, or if any of them is invalid."""
     if not expressions:
         return True
     try:
@@ -99,7 +103,7 @@ def satisfies(expressions: Sequence[str], node: Node) -> bool:
         return True
 
 
-def label_key(descriptor: str) -> tuple[Subject, str] | None:
+def parse_label_key(descriptor: str) -> tuple[Subject, str] | None:
     """Parse `node.labels.X` or `engine.labels.X` into the kind of label and its key X."""
     for prefix, subject in (
         (NODE_LABELS, Subject.NODE_LABEL),
@@ -111,7 +115,7 @@ def label_key(descriptor: str) -> tuple[Subject, str] | None:
     return None
 
 
-def label_of(subject: Subject, key: str, node: Node) -> str:
+def get_label_value(subject: Subject, key: str, node: Node) -> str:
     """Return the value of a node or engine label, or an empty string."""
     pairs: Labels = ()
     if subject == Subject.NODE_LABEL:
@@ -122,13 +126,13 @@ def label_of(subject: Subject, key: str, node: Node) -> str:
 
 
 def fold(text: str) -> str:
-    """Fold the case of characters that fold to a single one, which keeps the length."""
+    """Case-fold a string, using only single-character mappings so that its length is kept."""
     if text.isascii():
         return text.lower()
-    return "".join(map(_fold_one, text))
+    return "".join(map(_fold_character, text))
 
 
-def _fold_one(character: str) -> str:
+def _fold_character(character: str) -> str:
     folded = character.casefold()
     if len(folded) == 1:
         return folded
@@ -136,39 +140,39 @@ def _fold_one(character: str) -> str:
     return lowered if len(lowered) == 1 else character
 
 
-def _parse_one(expression: str) -> Constraint:
+def _parse_expression(expression: str) -> Constraint:
     for operator in ("==", "!="):
-        before, found, after = expression.partition(operator)
-        if not found:
+        before, separator, after = expression.partition(operator)
+        if not separator:
             continue
         key, value = before.strip(_SPACE), after.strip(_SPACE)
         if not _KEY.fullmatch(key):
             raise InvalidSpec(f"key '{key}' is invalid")
         if not _VALUE.fullmatch(value):
             raise InvalidSpec(f"value '{value}' is invalid")
-        subject, name = _subject(key)
+        subject, name = _parse_key(key)
         return Constraint(subject, name, operator == "==", value)
     raise InvalidSpec("constraint expected one operator from ==, !=")
 
 
-def _subject(key: str) -> tuple[Subject, str]:
+def _parse_key(key: str) -> tuple[Subject, str]:
     known = _SUBJECTS.get(fold(key))
     if known is not None:
         return known, ""
-    return label_key(key) or (Subject.NOTHING, "")
+    return parse_label_key(key) or (Subject.NOTHING, "")
 
 
-def _matches(constraint: Constraint, node: Node) -> bool:
+def _matches_constraint(constraint: Constraint, node: Node) -> bool:
     if constraint.subject == Subject.NOTHING:
         return False
     if constraint.subject == Subject.IP:
         return _ip_matches(constraint, node.status.address)
-    actual = _text(constraint, node)
+    actual = _get_node_value(constraint, node)
     equal = actual == constraint.value or fold(actual) == fold(constraint.value)
     return equal == constraint.equal
 
 
-def _text(constraint: Constraint, node: Node) -> str:
+def _get_node_value(constraint: Constraint, node: Node) -> str:
     match constraint.subject:
         case Subject.ID:
             return node.id
@@ -177,22 +181,22 @@ def _text(constraint: Constraint, node: Node) -> str:
         case Subject.HOSTNAME | Subject.OS | Subject.ARCHITECTURE as subject:
             return str(getattr(node.description, subject.name.lower(), ""))
         case _:
-            return label_of(constraint.subject, constraint.label, node)
+            return get_label_value(constraint.subject, constraint.label, node)
 
 
 def _ip_matches(constraint: Constraint, address: str) -> bool:
-    actual = _address(address)
-    wanted = _address(constraint.value)
-    if wanted is not None:
-        return (actual is not None and actual == wanted) == constraint.equal
-    network = _network(constraint.value)
+    actual = _parse_address(address)
+    expected = _parse_address(constraint.value)
+    if expected is not None:
+        return (actual is not None and actual == expected) == constraint.equal
+    network = _parse_network(constraint.value)
     if network is None:
         return False
     within = actual is not None and actual.version == network.version and actual in network
     return within == constraint.equal
 
 
-def _address(text: str) -> Address | None:
+def _parse_address(text: str) -> Address | None:
     """Parse an address; an IPv4-mapped IPv6 address becomes the IPv4 address."""
     if "%" in text:
         return None
@@ -205,7 +209,7 @@ def _address(text: str) -> Address | None:
     return address
 
 
-def _network(text: str) -> Network | None:
+def _parse_network(text: str) -> Network | None:
     host, slash, length = text.partition("/")
     if not slash or "%" in host:
         return None
@@ -213,7 +217,7 @@ def _network(text: str) -> Network | None:
         address = ipaddress.ip_address(host)
     except ValueError:
         return None
-    bits = whole_number(length, address.max_prefixlen)
+    bits = parse_unsigned(length, address.max_prefixlen)
     if bits is None:
         return None
     if (
@@ -221,6 +225,7 @@ def _network(text: str) -> Network | None:
         and address.ipv4_mapped is not None
         and bits >= 96
     ):
+        # The first 96 bits of an IPv4-mapped address are the fixed prefix ::ffff:0:0.
         address, bits = address.ipv4_mapped, bits - 96
     if isinstance(address, ipaddress.IPv4Address):
         return ipaddress.IPv4Network((address, bits), strict=False)

@@ -18,19 +18,25 @@ MAX_PROPOSAL_BYTES = 1_572_864
 SNAPSHOT_INTERVAL = 10_000
 LOG_ENTRIES_FOR_SLOW_FOLLOWERS = 500
 WAL_SEGMENT_BYTES = 1 << 20
-"""Own value: size at which a log segment is full. etcd uses 64 MB."""
+"""The size at which a new WAL segment is started. This is simswarm's value; etcd uses 64 MB."""
 LOST_QUORUM_TICKS = 10
-"""Ticks without a leader after which calls are refused."""
+"""The number of ticks without a leader after which API calls are refused."""
 SEND_TIMEOUT: Duration = 2 * SECOND
-"""SK manager/state/raft/raft.go NewNode: the time for one Raft message and its response."""
+"""The timeout for sending one Raft message and receiving its response.
+
+Source: SK manager/state/raft/raft.go NewNode.
+"""
 SNAPSHOT_PIECE_BYTES = 4 << 20
-"""SK manager/state/raft/transport/peer.go GRPCMaxMsgSize."""
+"""The size of a snapshot chunk. SK manager/state/raft/transport/peer.go GRPCMaxMsgSize."""
 
 # Store: SK manager/state/store/memory.go
 MAX_CHANGES_PER_TRANSACTION = 200
 WEDGE_TIMEOUT: Duration = 30 * SECOND
 WEDGED_HANDOVER_PERIOD: Duration = 1 * MINUTE
-"""SK manager/state/raft/raft.go Run: how often a wedged store may cause a leadership transfer."""
+"""The minimum interval between leadership transfers caused by a deadlocked (wedged) store.
+
+Source: SK manager/state/raft/raft.go Run.
+"""
 
 # Dispatcher: SK manager/dispatcher/dispatcher.go, nodes.go
 HEARTBEAT_PERIOD: Duration = 5 * SECOND
@@ -51,8 +57,9 @@ SESSION_BACKOFF_MAX: Duration = 8 * SECOND
 DISPATCHER_RPC_TIMEOUT: Duration = 5 * SECOND
 TASK_RETRY_DELAY: Duration = 1 * SECOND
 GOSSIP_CONVERGENCE: Duration = 2 * SECOND
-"""MB daemon/cluster/executor/container/controller.go: how long a task's container keeps running
-after the task was removed from its service's DNS records.
+"""The delay between removing a task from its service's DNS records and stopping its container.
+
+Source: MB daemon/cluster/executor/container/controller.go.
 """
 
 # Orchestration: SK manager/orchestrator/restart/restart.go, taskreaper/task_reaper.go,
@@ -63,7 +70,7 @@ TASK_HISTORY_LIMIT = 5
 REAPER_BATCH_INTERVAL: Duration = 250 * MILLISECOND
 REAPER_MAX_DIRTY = 1000
 UPDATE_MONITOR: Duration = 5 * SECOND
-"""Monitoring period after a task of an update has started."""
+"""The time for which a rolling update monitors each new task for failure."""
 STOP_GRACE: Duration = 10 * SECOND
 
 # Scheduler: SK manager/scheduler/scheduler.go
@@ -94,7 +101,7 @@ assert HEARTBEAT_TICKS < ELECTION_TICKS
 assert HEARTBEAT_EPSILON < HEARTBEAT_PERIOD
 
 
-def engine_plugins(rules: Rules) -> tuple[tuple[str, str], ...]:
+def list_builtin_plugins(rules: Rules) -> tuple[tuple[str, str], ...]:
     """Return the type and name of each plugin that is built into an engine."""
     removed = ("Log", "logentries") if rules.logentries_is_removed else None
     return tuple(plugin for plugin in _ENGINE_PLUGINS if plugin != removed)

@@ -7,7 +7,7 @@ expands them for the real task when it creates the container.
 
 Source: swarmkit template/context.go (NewContext), template/expand.go (ExpandContainerSpec);
 manager/controlapi/service.go (validateContainerSpec).
-Not here: the template language (`base/gotemplate.py`).
+The template language is implemented in `base/gotemplate.py`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrCon
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 
 _EXPANDED_OPTIONS = {"labels": "volume labels", "driver_opts": "volume driver config"}
-"""The groups of a mount's options whose values are templates, with their names in errors."""
+"""The mount option groups that support templates, mapped to their names in error messages."""
 
 
 def expand_templates(task: Task, node: NodeDescription) -> ContainerSpec:
@@ -35,16 +35,16 @@ def expand_templates(task: Task, node: NodeDescription) -> ContainerSpec:
     spec = task.spec.container
     if not _has_template(spec):
         return spec
-    context = _context(task, node)
+    context = _build_template_context(task, node)
     return replace(
         spec,
-        env=tuple(_variable(variable, context) for variable in spec.env),
-        mounts=tuple(_mount(mount, context) for mount in spec.mounts),
-        hostname=_filled(spec.hostname, context, "expanding hostname failed"),
+        env=tuple(_expand_variable(variable, context) for variable in spec.env),
+        mounts=tuple(_expand_mount(mount, context) for mount in spec.mounts),
+        hostname=_expand_string(spec.hostname, context, "expanding hostname failed"),
     )
 
 
-def expanded_payload(
+def expand_payload_template(
     spec: SecretOrConfigSpec,
     task: Task,
     node: NodeDescription,
@@ -59,6 +59,7 @@ def expanded_payload(
     """
     if spec.templating != "golang":
         raise InvalidSpec("unrecognized template type")
+    # In reverse order, so that the first definition of a variable wins.
     variables = dict(text.partition("=")[::2] for text in reversed(task.spec.container.env))
     functions = {
         "secret": lambda file: read("secret", file).decode(errors="surrogateescape"),
@@ -66,21 +67,25 @@ def expanded_payload(
         "env": lambda name: variables.get(name, ""),
     }
     template = spec.data.decode(errors="surrogateescape")
-    text = render(template, _context(task, node), "expansion", functions)
+    text = render(template, _build_template_context(task, node), "expansion", functions)
     return text.encode(errors="surrogateescape")
 
 
 def _has_template(spec: ContainerSpec) -> bool:
-    texts = (spec.hostname, *spec.env, *(text for mount in spec.mounts for text in _texts(mount)))
+    texts = (
+        spec.hostname,
+        *spec.env,
+        *(text for mount in spec.mounts for text in _list_mount_strings(mount)),
+    )
     return any("{{" in text for text in texts)
 
 
-def _texts(mount: Mount) -> tuple[str, ...]:
+def _list_mount_strings(mount: Mount) -> tuple[str, ...]:
     return mount.source, mount.target, *(value for _, value in mount.options)
 
 
-def _context(task: Task, node: NodeDescription) -> Struct:
-    """Return everything that a template may refer to."""
+def _build_template_context(task: Task, node: NodeDescription) -> Struct:
+    """Build the template context: the service, node and task fields that a template can use."""
     platform = {"Architecture": node.architecture, "OS": node.os}
     return Struct(
         "*template.Context",
@@ -100,18 +105,20 @@ def _context(task: Task, node: NodeDescription) -> Struct:
     )
 
 
-def _variable(text: str, context: Struct) -> str:
+def _expand_variable(text: str, context: Struct) -> str:
     name, equals, value = text.partition("=")
     if not equals:
         return text
-    failed = f"expanding env failed: expanding env {json.dumps(text, ensure_ascii=False)}"
-    return f"{name}={_filled(value, context, failed)}"
+    error_prefix = f"expanding env failed: expanding env {json.dumps(text, ensure_ascii=False)}"
+    return f"{name}={_expand_string(value, context, error_prefix)}"
 
 
-def _mount(mount: Mount, context: Struct) -> Mount:
+def _expand_mount(mount: Mount, context: Struct) -> Mount:
     source, target = (
-        _filled(text, context, f'expanding mounts failed: expanding mount {what} "{text}"')
-        for what, text in (("source", mount.source), ("target", mount.target))
+        _expand_string(
+            text, context, f'expanding mounts failed: expanding mount {field_name} "{text}"'
+        )
+        for field_name, text in (("source", mount.source), ("target", mount.target))
     )
     options = tuple((key, _expand_option(key, value, context)) for key, value in mount.options)
     return replace(mount, source=source, target=target, options=options)
@@ -123,11 +130,11 @@ def _expand_option(key: str, value: str, context: Struct) -> str:
         return value
     # Swarm's message shows the empty result in place of the template.
     entry = f'{_EXPANDED_OPTIONS[group]}: expanding map entry "{name}"=""'
-    return _filled(value, context, f"expanding mounts failed: expanding {entry}")
+    return _expand_string(value, context, f"expanding mounts failed: expanding {entry}")
 
 
-def _filled(text: str, context: Struct, failed: str) -> str:
+def _expand_string(text: str, context: Struct, error_prefix: str) -> str:
     try:
         return render(text, context, "expansion")
     except (BadTemplate, Unsupported) as error:
-        raise InvalidSpec(f"{failed}: {error.message}") from None
+        raise InvalidSpec(f"{error_prefix}: {error.message}") from None

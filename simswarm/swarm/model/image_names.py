@@ -1,4 +1,4 @@
-"""Read the names of images: `nginx`, `shop/web:2`, `registry:5000/web@sha256:…`.
+"""Parse and normalize image references, such as `nginx` or `registry:5000/web@sha256:…`.
 
 Source: docker/distribution reference (normalize.go, reference.go).
 """
@@ -31,28 +31,31 @@ class _ImageName(NamedTuple):
 
 
 def is_image_name(text: str) -> bool:
-    """True if the text is a valid image reference."""
-    return _parsed(text) is not None
+    """Return True if the string is a valid image reference."""
+    return _parse_reference(text) is not None
 
 
-def reference_error(text: str) -> str:
-    """Return the reason why docker's client refuses an image's name or id; empty if it doesn't."""
+def find_reference_error(text: str) -> str:
+    """Return the Docker CLI's error for an invalid image name or id, or "" if it is valid."""
     domain, slash, rest = text.partition("/")
-    if slash and domain != domain.lower():  # newer clients take it for a registry
+    if slash and domain != domain.lower():  # newer clients treat it as a registry
         text = f"localhost/{rest}"
     if _BARE_ID.fullmatch(text) or is_image_name(text):
         return ""
-    repository = _normalized(text).partition("/")[2].partition(":")[0]
+    repository = _normalize_image_name(text).partition("/")[2].partition(":")[0]
     if repository != repository.lower():
         return f"invalid reference format: repository name ({repository}) must be lowercase"
     return "invalid reference format"
 
 
 @lru_cache(maxsize=1024)
-def tagged(text: str) -> str:
-    """Return an image's name as docker sends it: with the tag `latest` if it has neither tag nor
-    digest, and without the default registry. A name that isn't valid stays as it is."""
-    parsed = _parsed(text)
+def normalize_image_reference(text: str) -> str:
+    """Return an image reference in the form that the Docker CLI sends.
+
+    The default registry is removed, and the tag `latest` is added if there is neither a tag nor a
+    digest. An invalid reference is returned unchanged.
+    """
+    parsed = _parse_reference(text)
     if parsed is None:
         return text
     short = parsed.repository.removeprefix(_OFFICIAL)
@@ -63,33 +66,37 @@ def tagged(text: str) -> str:
 
 
 def repository(text: str) -> str:
-    """Return an image's name as `tagged` does, but without tag and digest."""
-    return tagged(text.partition("@")[0]).rpartition(":")[0]
+    """Return the normalized repository name of an image reference, without tag or digest."""
+    return normalize_image_reference(text.partition("@")[0]).rpartition(":")[0]
 
 
 def is_same_image(first: str, second: str) -> bool:
-    """Return True for two spellings of one reference. Beside a digest, Docker ignores the tag."""
+    """Return True if two references are equivalent. Docker ignores the tag if there is a digest."""
     digest = first.partition("@")[2]
     if digest != second.partition("@")[2]:
         return False
-    return repository(first) == repository(second) if digest else tagged(first) == tagged(second)
+    return (
+        repository(first) == repository(second)
+        if digest
+        else normalize_image_reference(first) == normalize_image_reference(second)
+    )
 
 
-def _parsed(text: str) -> _ImageName | None:
+def _parse_reference(text: str) -> _ImageName | None:
     if _BARE_ID.fullmatch(text):
-        return None  # it could be taken for an image's id
-    found = _REFERENCE.fullmatch(_normalized(text))
-    if found is None or len(found[1]) > IMAGE_NAME_LIMIT:
+        return None  # it would be ambiguous with an image id
+    match = _REFERENCE.fullmatch(_normalize_image_name(text))
+    if match is None or len(match[1]) > IMAGE_NAME_LIMIT:
         return None
-    name = _ImageName(found[1], found[2] or "", found[3] or "")
+    name = _ImageName(match[1], match[2] or "", match[3] or "")
     algorithm, _, value = name.digest.partition(":")
     if name.digest and (len(value) != _DIGEST_LENGTHS.get(algorithm) or value != value.lower()):
         return None
     return name
 
 
-def _normalized(text: str) -> str:
-    """Add the default domain if the text names none."""
+def _normalize_image_name(text: str) -> str:
+    """Add the default registry domain, and `library/` for official images, if they are missing."""
     first, slash, rest = text.partition("/")
     if slash and first == f"index.{_DEFAULT_DOMAIN}":
         first, text = _DEFAULT_DOMAIN, f"{_DEFAULT_DOMAIN}/{rest}"

@@ -1,4 +1,4 @@
-"""Networks: what users specify, and what the swarm's allocator assigns.
+"""The data model of swarm networks: user specs, and the results of address allocation.
 
     NetworkSpec ──allocator──> subnets with gateways, VXLAN ids
     NetworkReference (in a task's spec) ──allocator──> Attachment (on the task): addresses
@@ -6,7 +6,7 @@
 Addresses are strings with the prefix length of their subnet (`10.0.1.3/24`), as in Swarm.
 
 Source: swarmkit api/specs.proto (NetworkSpec), api/types.proto (IPAMOptions, NetworkAttachment).
-Not here: the allocator (`manager/allocator`); how nodes learn each other's addresses.
+The allocator is in `manager/allocator`, and `gossip` distributes the addresses among the nodes.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ import ipaddress
 from simswarm.swarm.base.values import Labels, Value, label
 
 PREDEFINED_LABEL = "com.docker.swarm.predefined"
-"""Marks networks that exist on every node. Source: swarmkit networkallocator.go."""
+"""The label of networks that exist on every node. Source: swarmkit networkallocator.go."""
 CONFIG_FROM_LABEL = "com.docker.network.config-from"
-"""Holds `NetworkSpec.config_from`. Docker allows no labels on such a network."""
+"""The label that stores `NetworkSpec.config_from`. Docker allows no labels on such a network."""
 VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
 """The driver option with an overlay's VXLAN ids. Source: libnetwork netlabel."""
 MTU_OPTION = "com.docker.network.driver.mtu"
@@ -36,15 +36,18 @@ class Driver(Value, frozen=True):
 
 
 class Subnet(Value, frozen=True):
-    """A subnet of a network. Empty: choose one. `range` restricts the assigned addresses."""
+    """An IPAM subnet; it is allocated automatically if `subnet` is empty.
+
+    `range` restricts the addresses that may be allocated.
+    """
 
     subnet: str = ""
     range: str = ""
     gateway: str = ""
 
 
-class AddressPlan(Value, frozen=True):
-    """The source of a network's addresses: docker's IPAM options."""
+class IpamConfig(Value, frozen=True):
+    """A network's IPAM configuration: its IPAM driver and subnets."""
 
     driver: Driver | None = None
     subnets: tuple[Subnet, ...] = ()
@@ -56,7 +59,7 @@ class NetworkSpec(Value, frozen=True):
     name: str
     driver: Driver | None = None
     labels: Labels = ()
-    addresses: AddressPlan | None = None
+    addresses: IpamConfig | None = None
     attachable: bool = False
     ingress: bool = False
     internal: bool = False
@@ -69,32 +72,34 @@ class NetworkSpec(Value, frozen=True):
 
     @property
     def mtu(self) -> int:
-        """The size of the largest packet between nodes, in bytes with the headers of VXLAN."""
+        """The maximum packet size between nodes, in bytes, including the VXLAN headers."""
         option = "" if self.driver is None else label(self.driver.options, MTU_OPTION) or ""
-        return (int(option[:9]) if option.isdecimal() else 0) or DEFAULT_MTU
+        if not option.isdecimal():
+            return DEFAULT_MTU
+        return int(option[:9]) or DEFAULT_MTU
 
     @property
     def config_from(self) -> str:
-        """The name of the network on each node that has this one's settings, if any."""
+        """The name of the node-local network that supplies the configuration (`--config-from`)."""
         return label(self.labels, CONFIG_FROM_LABEL) or ""
 
     @property
     def is_predefined(self) -> bool:
-        """True if it stands for a network that exists on every node."""
+        """True if this is a predefined network that exists on every node, such as `host`."""
         return label(self.labels, PREDEFINED_LABEL) is not None
 
 
 class NetworkReference(Value, frozen=True):
-    """A network for the tasks of a service. `target` is its id."""
+    """A reference to a network that a service's tasks attach to. `target` is the network's id."""
 
     target: str
     aliases: tuple[str, ...] = ()
     settings: tuple[str | tuple[str, str], ...] = ()
-    """The address that its tasks ask for, and pairs with options for the network's driver."""
+    """The requested address as a string, and the driver options as (key, value) pairs."""
 
     @property
     def address(self) -> str:
-        """The address that its tasks ask for; empty: any."""
+        """The address requested for the tasks, or an empty string for any address."""
         return next((setting for setting in self.settings if isinstance(setting, str)), "")
 
     @property
@@ -114,7 +119,7 @@ class Attachment(Value, frozen=True):
 
     @property
     def has_service_dns(self) -> bool:
-        """True if a task must be removed from the service's DNS records there before it stops.
+        """True if the task has service DNS records on this network, to be removed before it stops.
 
         Docker assumes this for every network except its default bridge, even for the host's
         network. Source: moby daemon/cluster/executor/container/controller.go (hasServiceBinding).
@@ -129,13 +134,13 @@ class VirtualAddress(Value, frozen=True):
     address: str = ""
 
 
-def plain_name(name: str) -> str:
-    """Return the service name or alias that a DNS name asks for: `db` for `tasks.DB`."""
+def extract_service_name(name: str) -> str:
+    """Return the service name or alias in a DNS name, such as `db` for `tasks.DB`."""
     return name.lower().removeprefix("tasks.")
 
 
 def parse_subnet(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
-    """Parse a subnet such as `10.0.1.0/24`; None if it isn't one."""
+    """Parse a subnet such as `10.0.1.0/24`, or return None if it is invalid."""
     try:
         return ipaddress.ip_network(text, strict=False) if "/" in text else None
     except ValueError:

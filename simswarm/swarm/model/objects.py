@@ -15,9 +15,9 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Labels, Value, label, replace
 from simswarm.swarm.model.networks import (
     VXLAN_IDS,
-    AddressPlan,
     Attachment,
     Driver,
+    IpamConfig,
     NetworkSpec,
     Subnet,
     VirtualAddress,
@@ -67,7 +67,7 @@ class UpdateState(IntEnum):
 
 
 class TaskState(IntEnum):
-    """The state of a task, with swarmkit's numbers: it never goes back.
+    """The state of a task, with swarmkit's numeric values. A task's state never decreases.
 
     NEW → PENDING → ASSIGNED → ACCEPTED → PREPARING → READY → STARTING → RUNNING → terminal
 
@@ -99,12 +99,12 @@ STATE_NAMES: dict[TaskState, str] = {state: state.name.lower() for state in Task
 
 
 def is_terminal(state: TaskState) -> bool:
-    """True if a task in this state has ended for good."""
+    """Return True if the state is terminal, so that the task will never run again."""
     return state > TaskState.RUNNING
 
 
 class Meta(Value, frozen=True):
-    """Metadata that the store maintains."""
+    """The version and timestamps that the store maintains for each object."""
 
     version: int = 0
     created_at: Instant = 0
@@ -146,17 +146,17 @@ class NodeStatus(Value, frozen=True):
 
 
 class Issuance(IntEnum):
-    """The state of a node's certificate."""
+    """The issuance state of a node's certificate."""
 
     UNKNOWN = 0
     RENEW = 1
-    """An existing node asked for a new one."""
+    """An existing node has requested a new certificate."""
     PENDING = 2
-    """A new node asked for its first one."""
+    """A new node has requested its first certificate."""
     ISSUED = 3
     FAILED = 4
     ROTATE = 5
-    """The node must ask for a new one, because of a root rotation."""
+    """The node must request a new certificate, because the root CA is being rotated."""
 
 
 class NodeCertificate(Value, frozen=True):
@@ -164,7 +164,7 @@ class NodeCertificate(Value, frozen=True):
 
     state: Issuance
     role: NodeRole
-    """The role in the certificate, or in the next one."""
+    """The role in the current certificate, or in the certificate that is being issued."""
     request: bytes = b""
     """The node's signing request; empty once the certificate is issued."""
     chain: bytes = b""
@@ -183,19 +183,18 @@ class Node(Value, frozen=True, tag=1):
     role: NodeRole = NodeRole.WORKER
     certificate: NodeCertificate | None = None
     attachments: tuple[Attachment, ...] = ()
-    """The addresses of its load balancer: in the ingress network, and in each overlay used by a
-    task.
-    """
+    """The node's load balancer addresses in the ingress network and in its tasks' overlays."""
 
     @property
     def name(self) -> str:
-        """The name in traces and scenarios: its machine's, else `hostname`."""
-        description = self.description
-        return (description and (description.machine or description.hostname)) or self.hostname
+        """The node's name in traces and scenarios: its machine name, or else `hostname`."""
+        if self.description is not None and self.description.machine:
+            return self.description.machine
+        return self.hostname
 
     @property
     def hostname(self) -> str:
-        """The host name, else the spec's name, else the id."""
+        """The node's host name, falling back to the name in its spec and then to its id."""
         if self.description is not None and self.description.hostname:
             return self.description.hostname
         return self.spec.name or self.id
@@ -211,7 +210,7 @@ class UpdateStatus(Value, frozen=True):
 
 
 class JobStatus(Value, frozen=True):
-    """The current iteration of a job. Tasks of earlier iterations are history."""
+    """The status of a job service: its current iteration and when that iteration started."""
 
     iteration: int = 0
     last_execution: Instant = 0
@@ -237,7 +236,7 @@ class Service(Value, frozen=True, tag=2):
     previous_spec_version: int | None = None
     update_status: UpdateStatus | None = None
     job: JobStatus | None = None
-    """Only for jobs."""
+    """The status of a job, or None if the service isn't a job."""
     endpoint: Endpoint | None = None
     """The allocated endpoint; None if nothing had to be allocated."""
 
@@ -276,9 +275,7 @@ class Task(Value, frozen=True, tag=3):
     meta: Meta = Meta()
     spec_version: int | None = None
     endpoint: Endpoint | None = None
-    """First only the service's endpoint spec, after the allocation a copy of the service's
-    endpoint.
-    """
+    """A copy of the service's endpoint. Before allocation, it contains only the endpoint spec."""
     generic: tuple[GenericResource, ...] = ()
     service_labels: Labels = ()
     job_iteration: int | None = None
@@ -289,11 +286,11 @@ class Task(Value, frozen=True, tag=3):
     volumes: tuple[VolumeAttachment, ...] = ()
     """The cluster volumes that the scheduler assigned to the task."""
     network_revision: int = 0
-    """Number of new leaders that have renewed the task's copies of its networks."""
+    """The number of times a new leader has refreshed the task's network attachments."""
 
     @property
     def name(self) -> str:
-        """The name of its container: `<service>.<slot or node id>.<task id>`."""
+        """The name of the task's container: `<service>.<slot or node id>.<task id>`."""
         return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"
 
     @property
@@ -302,11 +299,11 @@ class Task(Value, frozen=True, tag=3):
         return None if self.endpoint is None else self.endpoint.spec
 
 
-def tasks_equal_stable(task: Task, other: Task) -> bool:
-    """True if two versions of a task are the same for the node that runs it.
+def are_tasks_equivalent(task: Task, other: Task) -> bool:
+    """Return True if two versions of a task differ only in fields that its node doesn't need.
 
-    Managers change a task's meta all the time, and copy its status from the node; the node needs to
-    know neither. Source: swarmkit api/equality/equality.go (TasksEqualStable).
+    Managers frequently change a task's metadata, and copy its status from the node, so both are
+    ignored. Source: swarmkit api/equality/equality.go (TasksEqualStable).
     """
     if task.desired_state != other.desired_state:
         return False
@@ -314,7 +311,7 @@ def tasks_equal_stable(task: Task, other: Task) -> bool:
 
 
 class RootRotation(Value, frozen=True):
-    """The new root, while nodes move to it."""
+    """The new root CA during a root rotation."""
 
     certificate: bytes
     key: bytes
@@ -335,7 +332,7 @@ class RootCA(Value, frozen=True):
 
     @property
     def trust(self) -> bytes:
-        """Trusted roots, in PEM. During a rotation: the old and the new one."""
+        """The trusted root certificates in PEM; both the old and the new root during a rotation."""
         return self.certificate + (b"" if self.rotation is None else self.rotation.certificate)
 
     def token(self, role: NodeRole) -> str:
@@ -353,23 +350,23 @@ class NetworkKey(Value, frozen=True):
     subsystem: str
     key: bytes
     lamport: int
-    """Rises with every key; nodes encrypt with the second oldest."""
+    """The key's Lamport time, which increases with each key. Nodes use the second oldest key."""
 
 
 class Cluster(Value, frozen=True, tag=4):
-    """The swarm itself; there is only one such object."""
+    """The singleton object that holds the swarm's settings, root CA and keys."""
 
     id: str
     spec: ClusterSpec
     meta: Meta = Meta()
     root_ca: RootCA | None = None
     unlock_key: bytes = b""
-    """Encrypts the managers' keys on their disks; empty if autolock is off."""
+    """The key that encrypts the managers' keys on disk; empty if autolock is off."""
     unlock_version: int = 0
-    """The version of the cluster object when that key was set."""
+    """The version of the cluster object at which `unlock_key` was set."""
     network_keys: tuple[NetworkKey, ...] = ()
     blacklisted: tuple[tuple[str, Instant], ...] = ()
-    """Removed nodes: their ids, and when their certificates expire."""
+    """The ids of removed nodes, with the expiry times of their certificates."""
 
 
 class Network(Value, frozen=True, tag=5):
@@ -380,7 +377,7 @@ class Network(Value, frozen=True, tag=5):
     meta: Meta = Meta()
     state: Driver | None = None
     """The driver with its allocated options, such as an overlay's VXLAN ids."""
-    addresses: AddressPlan | None = None
+    addresses: IpamConfig | None = None
 
     @property
     def subnets(self) -> tuple[Subnet, ...]:
@@ -394,7 +391,7 @@ class Network(Value, frozen=True, tag=5):
 
 
 class Secret(Value, frozen=True, tag=6):
-    """A secret. Only managers and nodes that run its tasks have its payload."""
+    """A swarm secret; its payload is sent only to managers and to nodes whose tasks use it."""
 
     id: str
     spec: SecretOrConfigSpec
@@ -402,7 +399,7 @@ class Secret(Value, frozen=True, tag=6):
 
 
 class Config(Value, frozen=True, tag=7):
-    """A config. Clients of the control API can read its payload."""
+    """A swarm config; unlike a secret's, its payload can be read through the control API."""
 
     id: str
     spec: SecretOrConfigSpec
@@ -417,10 +414,10 @@ class Volume(Value, frozen=True, tag=8):
     meta: Meta = Meta()
     info: VolumeInfo | None = None
     publications: tuple[Publication, ...] = ()
-    """One per node that has the volume, is about to get it, or is still releasing it."""
+    """The volume's publish status on each node where it is published, or is being (un)published."""
     pending_delete: bool = False
 
-    def publication_on(self, node_id: str) -> Publication | None:
+    def find_publication(self, node_id: str) -> Publication | None:
         """Return the volume's publication on a node, or None."""
         return next(
             (publication for publication in self.publications if publication.node_id == node_id),
@@ -429,7 +426,7 @@ class Volume(Value, frozen=True, tag=8):
 
 
 class Extension(Value, frozen=True, tag=9):
-    """A kind of user-defined objects."""
+    """A custom resource type (a swarmkit extension)."""
 
     id: str
     spec: ExtensionSpec
@@ -437,7 +434,7 @@ class Extension(Value, frozen=True, tag=9):
 
 
 class Resource(Value, frozen=True, tag=10):
-    """A user-defined object of a kind that an extension declares."""
+    """A custom resource, whose type is defined by an `Extension`."""
 
     id: str
     spec: ResourceSpec
@@ -446,10 +443,10 @@ class Resource(Value, frozen=True, tag=10):
 
 SecretOrConfig = Secret | Config
 SecretOrConfigKey = tuple[SecretOrConfigKind, str]
-"""Kind and id."""
+"""The kind and id of a secret or config."""
 
 
-def secrets_and_configs_of(spec: TaskSpec) -> list[SecretOrConfigKey]:
+def list_secrets_and_configs(spec: TaskSpec) -> list[SecretOrConfigKey]:
     """Return the secrets and configs that a task's container refers to."""
     if not (spec.container.secrets or spec.container.configs):
         return []
@@ -460,4 +457,4 @@ def secrets_and_configs_of(spec: TaskSpec) -> list[SecretOrConfigKey]:
 StoredObject = (
     Node | Service | Task | Cluster | Secret | Config | Network | Extension | Resource | Volume
 )
-"""In the order in which snapshots contain them."""
+"""Any object in the store. The types are listed in the order used in snapshots."""

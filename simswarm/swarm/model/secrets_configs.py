@@ -4,7 +4,8 @@ They differ in size limits and in access: only nodes that run its
 tasks get a secret's payload. Output, logs and traces contain only the payload's fingerprint.
 
 Source: swarmkit api/specs.proto (SecretSpec, ConfigSpec), api/types.proto (SecretReference,
-ConfigReference). Not here: distribution (`manager/dispatcher`), validation (`manager/controlapi`).
+ConfigReference).
+They are distributed by `manager/dispatcher` and validated by `manager/controlapi`.
 """
 
 from __future__ import annotations
@@ -17,29 +18,32 @@ from simswarm.swarm.base.values import Labels, Value
 SecretOrConfigKind = Literal["secret", "config"]
 KINDS: tuple[SecretOrConfigKind, ...] = ("secret", "config")
 SECRET_PROVIDER = "secretprovider"
-"""The kind of the plugins that are drivers of secrets."""
+"""The plugin type of secret drivers."""
 FINGERPRINT_LENGTH = 6
 SECRET_SIZE_LIMIT = 500 * 1024
 """Secrets must be smaller than this many bytes. Source: swarmkit api/validation/secrets.go."""
 
 
-_STANDS_IN = b"\0stand-in:"
+_PLACEHOLDER_PREFIX = b"\0stand-in:"
 
 
 def fingerprint(data: bytes) -> str:
-    """Return the first digits of a payload's SHA-256; for a stand-in, those of its original."""
-    if data.startswith(_STANDS_IN):
-        return data[len(_STANDS_IN) :][:FINGERPRINT_LENGTH].decode("ascii", "replace")
+    """Return a short SHA-256 fingerprint of a secret's or config's payload.
+
+    For a placeholder, return the fingerprint of the payload that it replaces.
+    """
+    if data.startswith(_PLACEHOLDER_PREFIX):
+        return data[len(_PLACEHOLDER_PREFIX) :][:FINGERPRINT_LENGTH].decode("ascii", "replace")
     return hashlib.sha256(data).hexdigest()[:FINGERPRINT_LENGTH]
 
 
-def stand_in(shown: str, size: int) -> bytes:
-    """Return bytes that replace the payload with this fingerprint, at least `size` of them.
+def build_placeholder(digest: str, size: int) -> bytes:
+    """Return a placeholder of at least `size` bytes for the payload with this fingerprint.
 
-    Simulations use them so that a run can be repeated from its bundle without the bundle containing
-    any real secret.
+    Simulations use placeholders so that a run can be replayed from its bundle without the bundle
+    containing any real secret.
     """
-    return (_STANDS_IN + shown.encode("ascii")).ljust(size, b"\0")
+    return (_PLACEHOLDER_PREFIX + digest.encode("ascii")).ljust(size, b"\0")
 
 
 class SecretOrConfigSpec(Value, frozen=True):
@@ -54,18 +58,18 @@ class SecretOrConfigSpec(Value, frozen=True):
     """The template language of the payload."""
 
     def __repr__(self) -> str:
-        """Omit the payload, because the text ends up in logs."""
-        shown = f"<{len(self.data)} bytes, {fingerprint(self.data)}>" if self.data else "<empty>"
-        return f"SecretOrConfigSpec({self.name!r}, {shown}, {self.labels!r})"
+        """Return a representation without the payload, so that secrets don't leak into logs."""
+        summary = f"<{len(self.data)} bytes, {fingerprint(self.data)}>" if self.data else "<empty>"
+        return f"SecretOrConfigSpec({self.name!r}, {summary}, {self.labels!r})"
 
 
 class Reference(Value, frozen=True):
-    """A secret or config of a container, by id and name, and the file that it becomes."""
+    """A container's reference to a secret or config, with the target file to mount it as."""
 
     id: str
     name: str
     file: str | None = None
-    """The file's name or path; None: no target."""
+    """The name or path of the target file, or None if the reference has no target."""
     uid: str = "0"
     gid: str = "0"
     mode: int = 0o444

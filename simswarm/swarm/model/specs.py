@@ -1,10 +1,10 @@
-"""Defines specs: the desired state of services, tasks, nodes and the cluster.
+"""Specs, which describe the desired state of services, tasks, nodes and the cluster.
 
 A spec is never changed in place: an update stores a new one. `None` means "not given", to
 distinguish a default from an explicit value. Durations are in nanoseconds.
 
-Source: swarmkit api/specs.proto. Not here: validation (`manager/controlapi`), defaults
-(`defaults.py`).
+Source: swarmkit api/specs.proto.
+Specs are validated in `manager/controlapi`, and default values are defined in `defaults.py`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class NodeRole(IntEnum):
 
 
 class Membership(IntEnum):
-    """A node's admission to the swarm: requested or granted."""
+    """A node's membership status in the swarm: pending or accepted."""
 
     PENDING = 0
     ACCEPTED = 1
@@ -52,7 +52,7 @@ class RestartCondition(IntEnum):
 
 
 class FailureAction(IntEnum):
-    """The reaction of an update to failing tasks."""
+    """The action that a rolling update takes when updated tasks fail."""
 
     PAUSE = 0
     CONTINUE = 1
@@ -67,15 +67,14 @@ class UpdateOrder(IntEnum):
 
 
 class EndpointMode(IntEnum):
-    """The DNS records of a service's name: one virtual IP address, or the addresses of all
-    tasks."""
+    """A service's resolution mode: its name resolves to a virtual IP, or to all task addresses."""
 
     VIP = 0
     DNSRR = 1
 
 
 class GenericResource(Value, frozen=True):
-    """A countable (`value` empty) or named resource."""
+    """A user-defined node resource, such as GPUs: either a count (`value` is empty) or named."""
 
     kind: str
     count: int = 0
@@ -83,7 +82,7 @@ class GenericResource(Value, frozen=True):
 
 
 class Resources(Value, frozen=True):
-    """An amount: CPU in billionths, memory in bytes, generic resources by kind."""
+    """A set of resources: CPU in billionths of a core, memory in bytes, and generic resources."""
 
     nano_cpus: int = 0
     memory_bytes: int = 0
@@ -91,8 +90,10 @@ class Resources(Value, frozen=True):
 
 
 class RestartPolicy(Value, frozen=True):
-    """Rules for replacing ended tasks. `max_attempts` 0: no limit. `window` 0: count all
-    attempts."""
+    """The policy for replacing tasks that have terminated.
+
+    A `max_attempts` of 0 means no limit, and a `window` of 0 means that all attempts count.
+    """
 
     condition: RestartCondition = RestartCondition.ANY
     delay: Duration | None = None
@@ -101,8 +102,7 @@ class RestartPolicy(Value, frozen=True):
 
 
 class Placement(Value, frozen=True):
-    """Restricts the nodes for tasks, and spreads them. Preferences are label keys, outermost
-    first."""
+    """A service's placement constraints, and its spread preferences (outermost first)."""
 
     constraints: tuple[str, ...] = ()
     preferences: tuple[str, ...] = ()
@@ -120,7 +120,9 @@ class Port(Value, frozen=True):
     target: int
     published: int = 0
     protocol: str = "tcp"
-    """A `PortProtocol` once stored; clients may send any word. Likewise `mode`."""
+    """A `PortProtocol` once stored, but clients may send any string. Likewise, `mode` is a
+    `PortMode`.
+    """
     mode: str = "ingress"
     name: str = ""
 
@@ -139,7 +141,7 @@ class Mount(Value, frozen=True):
 
 
 class ContainerSpec(Value, frozen=True):
-    """The container of a task."""
+    """The specification of a task's container: image, command, environment, mounts and so on."""
 
     image: str
     command: tuple[str, ...] = ()
@@ -161,7 +163,7 @@ class Runtime(Value, frozen=True):
 
     kind: Literal["container", "generic", "attachment", "none"] = "container"
     name: str = ""
-    """For generic runtimes."""
+    """The name of a generic runtime."""
     payload: str = ""
     """The type of a generic runtime's payload; the payload itself isn't stored."""
 
@@ -184,7 +186,7 @@ class TaskSpec(Value, frozen=True):
 
 
 class UpdateConfig(Value, frozen=True):
-    """Settings of updates or rollbacks. `parallelism` 0: all tasks at once."""
+    """The settings of a rolling update or rollback. A `parallelism` of 0 means unlimited."""
 
     parallelism: int = 0
     delay: Duration = 0
@@ -195,13 +197,13 @@ class UpdateConfig(Value, frozen=True):
 
 
 class Replicated(Value, frozen=True, tag="replicated"):
-    """A fixed number of tasks on any nodes."""
+    """The replicated service mode, which runs a fixed number of tasks."""
 
     replicas: int = 1
 
 
 class Global(Value, frozen=True, tag="global"):
-    """One task on every eligible node."""
+    """The global service mode, which runs one task on every eligible node."""
 
 
 class ReplicatedJob(Value, frozen=True, tag="replicated-job"):
@@ -212,14 +214,14 @@ class ReplicatedJob(Value, frozen=True, tag="replicated-job"):
 
 
 class GlobalJob(Value, frozen=True, tag="global-job"):
-    """One task that runs to completion on every eligible node."""
+    """The global job mode, which runs one task to completion on every eligible node."""
 
 
 ServiceMode = Replicated | Global | ReplicatedJob | GlobalJob
 
 
-def mode_word(mode: ServiceMode) -> str:
-    """Return a mode as docker writes it."""
+def format_mode(mode: ServiceMode) -> str:
+    """Return Docker's name for a service mode, such as `replicated-job`."""
     match mode:
         case Replicated():
             return "replicated"
@@ -231,7 +233,7 @@ def mode_word(mode: ServiceMode) -> str:
             return "global-job"
 
 
-def task_count(mode: ServiceMode) -> int | None:
+def get_desired_task_count(mode: ServiceMode) -> int | None:
     """Return the total number of tasks; None for global services, which depend on the nodes."""
     if type(mode) is Replicated:
         return mode.replicas
@@ -275,12 +277,12 @@ class NodeSpec(Value, frozen=True):
 class ExternalCA(Value, frozen=True):
     """An external CA that signs certificates for one of the swarm's roots.
 
-    It speaks the CFSSL protocol, the only one that Swarm supports.
+    It uses the CFSSL protocol, the only one that Swarm supports.
     """
 
     url: str
     certificate: bytes = b""
-    """The root that it signs for, in PEM; empty: the current one."""
+    """The root certificate that this CA signs for, in PEM; empty means the current root."""
 
 
 class ClusterSpec(Value, frozen=True):
@@ -292,7 +294,7 @@ class ClusterSpec(Value, frozen=True):
     snapshot_interval: int = 10_000
     snapshot_keep: int = 500
     log_driver: str = ""
-    """For tasks whose service specifies none."""
+    """The default log driver, for services that don't specify their own."""
     address_pool: str = ADDRESS_POOL
     """Ranges for the networks' subnets, separated by commas. This and `subnet_size` are fixed when
     the swarm is created."""
@@ -300,13 +302,13 @@ class ClusterSpec(Value, frozen=True):
     """The prefix length of a subnet. Source: swarm init --default-addr-pool-mask-length."""
     certificate_lifetime: Duration = 2160 * 3_600_000_000_000
     autolock: bool = False
-    """Encrypt the managers' keys with an unlock key that an operator keeps."""
+    """If True, the managers' keys are encrypted on disk with an unlock key."""
     force_rotation: int = 0
-    """Increase it to request a new root CA."""
+    """A counter that is incremented to request a root CA rotation."""
     signing_certificate: bytes = b""
-    """The new root that an operator supplies, in PEM; empty: generate one."""
+    """The new root CA certificate supplied by the operator, in PEM; generated if empty."""
     signing_key: bytes = b""
-    """The private key of that root, in PEM."""
+    """The private key of `signing_certificate`, in PEM."""
     external_cas: tuple[ExternalCA, ...] = ()
     """External CAs that sign in place of the managers."""
     old_snapshots: int = 0
@@ -314,7 +316,7 @@ class ClusterSpec(Value, frozen=True):
 
 
 class ExtensionSpec(Value, frozen=True):
-    """A user-defined kind of object (a swarmkit extension). It can't be updated."""
+    """The immutable spec of a custom resource type (a swarmkit extension)."""
 
     name: str
     labels: Labels = ()
@@ -322,7 +324,7 @@ class ExtensionSpec(Value, frozen=True):
 
 
 class ResourceSpec(Value, frozen=True):
-    """An object of a kind that an extension declares."""
+    """The spec of a custom resource, whose type is defined by an extension."""
 
     name: str
     kind: str
@@ -331,11 +333,11 @@ class ResourceSpec(Value, frozen=True):
     labels: Labels = ()
 
 
-def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
-    """Convert a spec as a client sends it to the form that an engine with these rules stores.
+def normalize_service_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
+    """Normalize a client's service spec to the form that this Docker Engine version stores.
 
-    The engine ignores the case of some words, replaces unknown ones by the default, and drops
-    fields that swarmkit doesn't have. A change in what it drops restarts no task.
+    The engine ignores the case of enumerated values, replaces unknown values with the default, and
+    drops fields that swarmkit doesn't have. Changing a dropped field restarts no task.
 
     Source: moby daemon/cluster/convert (service.go, container.go).
     """
@@ -343,29 +345,29 @@ def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
     health = container.health
     if health is not None and not rules.start_interval:
         health = replace(health, start_interval=0)
-    isolation = _known_word(container.options.isolation, "", "hyperv", "process")
+    isolation = _normalize_choice(container.options.isolation, "", "hyperv", "process")
     score = container.options.oom_score_adj if rules.oom_score else 0
     container = replace(
         container,
         health=health,
-        mounts=tuple(_stored_mount(mount, rules) for mount in container.mounts),
+        mounts=tuple(_normalize_mount(mount, rules) for mount in container.mounts),
         options=replace(container.options, isolation=isolation, oom_score_adj=score),
     )
     if endpoint is not None:
-        endpoint = replace(endpoint, ports=tuple(map(_stored_port, endpoint.ports)))
+        endpoint = replace(endpoint, ports=tuple(map(_normalize_port, endpoint.ports)))
     return replace(spec, task=replace(spec.task, container=container), endpoint=endpoint)
 
 
-def _known_word(text: str, default: str, *others: str) -> str:
+def _normalize_choice(text: str, default: str, *others: str) -> str:
     return text.lower() if text.lower() in others else default
 
 
-def _stored_port(port: Port) -> Port:
-    protocol = _known_word(port.protocol, "tcp", "udp", "sctp")
-    return replace(port, protocol=protocol, mode=_known_word(port.mode, "ingress", "host"))
+def _normalize_port(port: Port) -> Port:
+    protocol = _normalize_choice(port.protocol, "tcp", "udp", "sctp")
+    return replace(port, protocol=protocol, mode=_normalize_choice(port.mode, "ingress", "host"))
 
 
-def _stored_mount(mount: Mount, rules: Rules) -> Mount:
+def _normalize_mount(mount: Mount, rules: Rules) -> Mount:
     options = dict(mount.options)
     options.pop("consistency", None)
     if not rules.volume_subpaths:

@@ -1,10 +1,10 @@
-"""Rules of Swarm that differ between versions of Docker Engine.
+"""Swarm behaviors that differ between versions of Docker Engine.
 
 A swarm follows the rules of `cluster.engine`, the engine version of its leader.
 
 Source: the history of moby/swarmkit, and the swarmkit commit in each Docker Engine (vendor.mod or
-go.mod of moby/moby at its tags); release notes of Docker Engine. Not here: rules that never
-changed.
+go.mod of moby/moby at its tags); release notes of Docker Engine.
+Behavior that is the same in all versions isn't listed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from simswarm.swarm.base.values import Value
 
 Version = tuple[int, ...]
 OLDEST: Version = (20, 10)
-"""Older versions were not examined."""
+"""The oldest Docker Engine version whose behavior was examined."""
 DEFAULT_ENGINE = "28"
 _RELEASES = (
     *("20.10.24", "23.0.18", "24.0.9", "25.0.17", "26.0.2", "26.1.5"),
@@ -25,11 +25,12 @@ _RELEASES = (
     *("28.0.4", "28.1.1", "28.2.2", "28.3.3", "28.4.0", "28.5.2"),
     *("29.0.4", "29.1.5", "29.2.1", "29.3.1", "29.4.3", "29.5.3", "29.6.2", "29.7.2"),
 )
-"""The last tag of each series in moby/moby, oldest first; for 20.10, the one that was recorded."""
+"""The last release tag of each series in moby/moby, oldest first; for 20.10, the recorded release.
+"""
 
 
 class Rules(Value, frozen=True):
-    """The rules that differ between versions; the defaults are those of 20.10."""
+    """Flags for Swarm behaviors that depend on the Docker Engine version; defaults match 20.10."""
 
     remove_tasks_of_removed_jobs: bool = False
     enforcer_accepts_assigned_resources: bool = False
@@ -73,41 +74,41 @@ SINCE: Mapping[str, Version] = {
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "check_ends_start_period": (29, 8),  # moby/moby#52317
 }
-"""The first version with each rule. `docs/model-card.md` says what the rules change."""
+"""The first Docker Engine version with each rule. `docs/model-card.md` describes the rules."""
 
 
 def version(text: str) -> Version | None:
-    """Parse a version such as `20.10.24`; None if it isn't one."""
-    found = re.fullmatch(r"(\d{1,4})(\.\d{1,4}){0,2}([-+~].*)?", text)
-    return None if found is None else tuple(int(part) for part in re.findall(r"\d+", text)[:3])
+    """Parse a version such as `20.10.24`, or return None if it is invalid."""
+    match = re.fullmatch(r"(\d{1,4})(\.\d{1,4}){0,2}([-+~].*)?", text)
+    return None if match is None else tuple(int(part) for part in re.findall(r"\d+", text)[:3])
 
 
 @lru_cache(maxsize=64)
 def release(engine: str) -> str:
     """Return the full version that an engine reports: `28` is 28.5.2, and `28.3` is 28.3.3.
 
-    A full version stays as it is, an unknown series begins with its first release, and a text that
-    is no version means the default engine.
+    A full version is returned unchanged, an unknown series is padded with zeros, and a string that
+    isn't a version selects the default engine.
     """
-    known = version(engine)
-    if known is None:
+    numbers = version(engine)
+    if numbers is None:
         return release(DEFAULT_ENGINE)
-    if len(known) == 3:
+    if len(numbers) == 3:
         return engine
-    in_series = (one for one in reversed(_RELEASES) if one.startswith(f"{engine}."))
-    return next(in_series, ".".join(map(str, (*known, 0, 0)[:3])))
+    in_series = (tag for tag in reversed(_RELEASES) if tag.startswith(f"{engine}."))
+    return next(in_series, ".".join(map(str, (*numbers, 0, 0)[:3])))
 
 
 def is_at_least(name: str, since: Version) -> bool:
-    """Tell whether the `release` that a version of Docker means is `since` or a later one."""
+    """Return True if a Docker version, expanded by `release`, is `since` or later."""
     return (version(release(name)) or OLDEST) >= since
 
 
 @lru_cache(maxsize=64)
-def rules_of(engine: str) -> Rules:
-    """Return the rules of the `release` that an engine version means."""
+def get_version_rules(engine: str) -> Rules:
+    """Return the rules that apply to a Docker Engine version such as `28` or `20.10.24`."""
     return Rules(**{rule: is_at_least(engine, since) for rule, since in SINCE.items()})
 
 
-DEFAULT_RULES = rules_of(DEFAULT_ENGINE)
+DEFAULT_RULES = get_version_rules(DEFAULT_ENGINE)
 NEWEST = Rules(**dict.fromkeys(SINCE, True))

@@ -6,8 +6,8 @@
              (removed) <──plugin── PENDING_UNPUBLISH <──unmounted by the node──┘
 
 Source: swarmkit api/types.proto, specs.proto (VolumeSpec), manager/scheduler/topology.go; in Docker
-Engine since 23.0. Volumes of a single node (`Mount.kind` volume) have no effect; `node_data` tells
-which data a task leaves behind when it moves.
+Engine since 23.0. Volumes of a single node (`Mount.kind` volume) have no effect;
+`find_node_local_data` lists the data that a task leaves behind when it moves.
 """
 
 from __future__ import annotations
@@ -23,21 +23,21 @@ from simswarm.swarm.model.specs import Availability, Mount
 CLUSTER = "cluster"
 """The kind of mounts that use a cluster volume."""
 GROUP = "group:"
-"""Prefix of a mount's source that accepts any volume of a group."""
+"""The prefix of a mount source that selects any cluster volume of a volume group."""
 
 Topology = Labels
 """A location as named segments, such as region and zone."""
 
 
 class Scope(IntEnum):
-    """On how many nodes a volume may be used at the same time."""
+    """A volume's access scope: a single node, or multiple nodes at the same time."""
 
     SINGLE = 0
     MULTI = 1
 
 
 class Sharing(IntEnum):
-    """Limits the tasks that may use a volume at the same time."""
+    """A volume's sharing mode, which limits concurrent use by tasks."""
 
     NONE = 0
     READ_ONLY = 1
@@ -46,7 +46,7 @@ class Sharing(IntEnum):
 
 
 class AccessMode(Value, frozen=True):
-    """The permitted use of a volume. An empty `kind` means "not given", which the swarm refuses."""
+    """The access mode of a cluster volume; the swarm refuses a volume whose `kind` is empty."""
 
     kind: Literal["mount", "block", ""] = ""
     scope: Scope = Scope.SINGLE
@@ -65,26 +65,26 @@ class VolumeSpec(Value, frozen=True):
 
     name: str
     driver: Driver | None = None
-    """The plugin that creates it."""
+    """The CSI plugin that creates the volume."""
     labels: Labels = ()
     group: str = ""
     access: AccessMode | None = None
     availability: Availability = Availability.ACTIVE
     secrets: tuple[VolumeSecret, ...] = ()
     required: tuple[Topology, ...] = ()
-    """The volume must be reachable from one of these."""
+    """The required topologies: the volume must be accessible from at least one of them."""
     preferred: tuple[Topology, ...] = ()
     required_bytes: int = 0
     limit_bytes: int = 0
 
 
 class VolumeInfo(Value, frozen=True):
-    """The plugin's answer after it has created a volume."""
+    """The CSI plugin's description of a volume that it has created."""
 
     volume_id: str
     """The plugin's id for the volume."""
     accessible: tuple[Topology, ...] = ()
-    """Topologies that can reach the volume; empty: all."""
+    """The topologies from which the volume is accessible; empty means everywhere."""
 
 
 class PublishState(IntEnum):
@@ -97,7 +97,7 @@ class PublishState(IntEnum):
 
 
 class Publication(Value, frozen=True):
-    """A volume on one node. `message` is the last error."""
+    """The publish status of a volume on one node. `message` is the last error."""
 
     node_id: str
     state: PublishState = PublishState.PENDING_PUBLISH
@@ -120,42 +120,44 @@ class VolumePlugin(Value, frozen=True):
 
 
 def is_reachable(accessible: Iterable[Topology], place: Topology) -> bool:
-    """True if a place lies in one of these topologies, that is, has all its segments.
+    """Return True if a node's topology has all segments of any of the accessible topologies.
 
-    Also true if either side is empty.
+    Also return True if either argument is empty.
     """
-    known, wanted = dict(place), tuple(accessible)
-    if not known or not wanted:
+    segments, topologies = dict(place), tuple(accessible)
+    if not segments or not topologies:
         return True
-    return any(all(known.get(name) == value for name, value in topology) for topology in wanted)
+    return any(
+        all(segments.get(name) == value for name, value in topology) for topology in topologies
+    )
 
 
-# ── volumes and folders of a single node ─────────────────────────────────────────────────────
+# ── node-local volumes and bind mounts ───────────────────────────────────────────────────────
 
 _NETWORK_FILESYSTEMS = ("nfs", "cifs", "smb", "ceph", "gluster", "9p", "lustre", "beegfs", "fuse")
-"""Beginnings of the file systems whose data all nodes see, whatever node mounts them."""
-_NO_DATA = ("/proc", "/sys", "/dev", "/run", "/var/run", "/etc/localtime", "/etc/timezone")
-"""Folders and files that every node has of its own, and in which no service keeps data."""
+"""Name prefixes of the network file systems, whose data is shared by all nodes."""
+_SYSTEM_PATHS = ("/proc", "/sys", "/dev", "/run", "/var/run", "/etc/localtime", "/etc/timezone")
+"""System paths that exist on every node and hold no application data."""
 
 
 class NodeData(Value, frozen=True):
-    """Volumes and folders that a container mounts from its node. Other nodes have others."""
+    """A container's node-local data, which doesn't follow its task to another node."""
 
     volumes: tuple[str, ...] = ()
     """Names of volumes of the local driver."""
     folders: tuple[str, ...] = ()
-    """Folders and files that it may change (bind mounts)."""
+    """The host paths of the writable bind mounts."""
     unnamed: tuple[str, ...] = ()
-    """Targets of volumes without a name: each container gets new ones."""
+    """The targets of anonymous volumes, which are recreated for each container."""
 
 
-def node_data(mounts: Iterable[Mount]) -> NodeData:
-    """Return the data among these mounts that stays on its node when a task moves.
+def find_node_local_data(mounts: Iterable[Mount]) -> NodeData:
+    """Return the volumes and bind mounts whose data stays behind when a task changes nodes.
 
-    Volumes of plugins, cluster volumes and network file systems don't.
+    Volumes of plugins, cluster volumes and network file systems are excluded.
     """
     volumes: dict[str, None] = {}
-    folders: dict[str, None] = {}
+    host_paths: dict[str, None] = {}
     unnamed: dict[str, None] = {}
     for mount in mounts:
         options = dict(mount.options)
@@ -171,10 +173,10 @@ def node_data(mounts: Iterable[Mount]) -> NodeData:
             else:
                 unnamed[mount.target] = None
         if kind == "bind" and not mount.read_only and _may_hold_data(source):
-            folders[source] = None
-    return NodeData(tuple(volumes), tuple(folders), tuple(unnamed))
+            host_paths[source] = None
+    return NodeData(tuple(volumes), tuple(host_paths), tuple(unnamed))
 
 
 def _may_hold_data(path: str) -> bool:
-    is_system = any(path == folder or path.startswith(f"{folder}/") for folder in _NO_DATA)
+    is_system = any(path == prefix or path.startswith(f"{prefix}/") for prefix in _SYSTEM_PATHS)
     return path not in ("", "/") and not is_system and not path.endswith(".sock")

@@ -1,4 +1,4 @@
-"""Stores the addresses of the managers that a machine knows, in the file `contacts`.
+"""The file `contacts`, in which a node persists the addresses of the known managers.
 
 A machine's configuration lists managers and may contain a join token. The file takes precedence:
 the managers may have changed since. Once a client has made the machine init, join or leave a swarm,
@@ -16,7 +16,7 @@ from collections.abc import Mapping
 import msgspec
 
 from simswarm.swarm.base.effects import Address
-from simswarm.swarm.base.records import newest_value
+from simswarm.swarm.base.records import read_last_record
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
 
@@ -24,14 +24,14 @@ CONTACTS_FILE = "contacts"
 
 
 class Contacts(Value, frozen=True):
-    """The content of the file."""
+    """The content of the `contacts` file: the last known manager addresses."""
 
     managers: tuple[Address, ...]
     config_replaced: bool = False
     """True if the configured join token and Raft members are no longer used."""
 
     def apply_to(self, config: NodeConfig) -> NodeConfig:
-        """Return the configuration with these managers."""
+        """Return a copy of the node configuration that uses the saved manager addresses."""
         if not self.config_replaced:
             return replace(config, managers=self.managers)
         return with_managers(config, self.managers)
@@ -41,14 +41,14 @@ _decode = msgspec.msgpack.Decoder(Contacts).decode
 
 
 def load_contacts(disk: Mapping[str, bytes]) -> Contacts | None:
-    """Return the contacts of an earlier boot; raises `StorageCorrupt` if the file is damaged."""
-    return newest_value(disk, CONTACTS_FILE, _decode)
+    """Load the saved contacts, if any. Raise `StorageCorrupt` if the file is damaged."""
+    return read_last_record(disk, CONTACTS_FILE, _decode)
 
 
 def with_managers(
     config: NodeConfig, managers: tuple[Address, ...] = (), join_token: str = ""
 ) -> NodeConfig:
-    """Return the configuration with other managers and another join token.
+    """Return a copy of the node configuration with the given managers and join token.
 
     Without either, the machine doesn't join a swarm by itself.
     """

@@ -1,12 +1,12 @@
-"""Creates, stores and loads a node's credentials: its certificate, its key and the trusted roots.
+"""Create, store and load a node's credentials: its certificate, its key and the trusted roots.
 
 They are stored in the file `identity`. If the swarm has an unlock key, the private parts of the
 file are encrypted, and a restarted manager is *locked*: it does nothing until a client sends it
 this key.
 
 `docker swarm init` creates a swarm of one manager. Managers that boot together from one member list
-(a restored swarm, tests, benchmarks) get their credentials from `create_swarm_of` before their
-first boot.
+(a restored swarm, tests, benchmarks) get their credentials from `create_swarm_with_managers`
+before their first boot.
 
 Invariants:
     I1. The disk contains unencrypted keys only if no unlock key is set.
@@ -14,8 +14,8 @@ Invariants:
 Source: swarmkit ca/keyreadwriter.go, ca/config.go (NewConfigPaths: swarm-node.crt, .key,
 swarm-root-ca.crt), node/node.go, ca/certificates.go (CreateRootCA, IssueAndSaveNewCertificates).
 swarmkit keeps each in a separate file, and an unlock key encrypts the PKCS#8 file of the key.
-Not here: requests for certificates (`enrolment.py`), keys of the log (`raftmember/keys.py`), the
-cluster object made from a `NewSwarm` (`manager/ca/bootstrap.py`).
+Certificates are requested in `enrolment.py`, the Raft log's keys are in `raftmember/keys.py`, and
+`manager/ca/bootstrap.py` creates the cluster object from a `InitialSwarmState`.
 """
 
 from __future__ import annotations
@@ -26,13 +26,24 @@ import msgspec
 
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import InvalidSpec, StorageCorrupt
-from simswarm.swarm.base.records import newest_value
+from simswarm.swarm.base.records import read_last_record
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.ca.bootstrap import NewSwarm, authority_of, create_cluster_ca
+from simswarm.swarm.manager.ca.bootstrap import (
+    InitialSwarmState,
+    create_cluster_ca,
+    get_signing_authority,
+)
 from simswarm.swarm.model.objects import Cluster, RootCA
 from simswarm.swarm.model.specs import NodeRole
-from simswarm.swarm.pki.certificates import MANAGER, Subject, is_for, issue, new_request, new_serial
+from simswarm.swarm.pki.certificates import (
+    MANAGER,
+    Subject,
+    create_csr,
+    issue,
+    matches_private_key,
+    new_serial,
+)
 from simswarm.swarm.pki.datakeys import WrongKey
 from simswarm.swarm.pki.encryption import (
     Algorithm,
@@ -59,16 +70,16 @@ class Credentials(Value, frozen=True):
     key: bytes
     trust: bytes
     """The root certificates that the node trusts, in PEM."""
-    new_swarm: NewSwarm | None = None
-    """On the first managers of a swarm: its new root CA, until the cluster object contains it."""
+    new_swarm: InitialSwarmState | None = None
+    """The root CA of a new swarm, kept by its founding managers until the cluster object has it."""
 
 
-class _Secret(Value, frozen=True):
+class _PrivateCredentials(Value, frozen=True):
     key: bytes
-    new_swarm: NewSwarm | None
+    new_swarm: InitialSwarmState | None
 
 
-class _File(Value, frozen=True):
+class _IdentityFile(Value, frozen=True):
     format: int
     node_id: str
     cluster_id: str
@@ -78,28 +89,36 @@ class _File(Value, frozen=True):
     secret: MaybeEncryptedRecord
 
 
-_file = msgspec.msgpack.Decoder(_File)
-_secret = msgspec.msgpack.Decoder(_Secret)
+_file_decoder = msgspec.msgpack.Decoder(_IdentityFile)
+_secret_decoder = msgspec.msgpack.Decoder(_PrivateCredentials)
 
 
-def credentials_from(
-    proven: VerifiedSubject, chain: bytes, key: bytes, trust: bytes
+def build_credentials(
+    verified: VerifiedSubject, chain: bytes, key: bytes, trust: bytes
 ) -> Credentials:
     """Return credentials with the ids and role that the certificate contains."""
-    subject = proven.subject
+    subject = verified.subject
     role = NodeRole.MANAGER if subject.role == MANAGER else NodeRole.WORKER
     return Credentials(subject.node_id, subject.cluster_id, role, chain, key, trust)
 
 
-def encode_credentials(own: Credentials, unlock: bytes, entropy: Entropy) -> bytes:
+def encode_credentials(credentials: Credentials, unlock: bytes, entropy: Entropy) -> bytes:
     """Encode the content of the file `identity`; `entropy` must differ for every write."""
-    plain = msgspec.msgpack.encode(_Secret(own.key, own.new_swarm))
+    plain = msgspec.msgpack.encode(_PrivateCredentials(credentials.key, credentials.new_swarm))
     if unlock:
         secret = KeyEncrypter((unlock,), entropy).encrypt_part(plain, _CONTEXT)
     else:
         secret = MaybeEncryptedRecord(Algorithm.NONE, b"", plain)
     return msgspec.msgpack.encode(
-        _File(FORMAT, own.node_id, own.cluster_id, own.role, own.chain, own.trust, secret)
+        _IdentityFile(
+            FORMAT,
+            credentials.node_id,
+            credentials.cluster_id,
+            credentials.role,
+            credentials.chain,
+            credentials.trust,
+            secret,
+        )
     )
 
 
@@ -110,13 +129,13 @@ def load_credentials(disk: Mapping[str, bytes], unlock: bytes) -> tuple[Credenti
         WrongKey: they are encrypted, and `unlock` is empty or not their key.
         StorageCorrupt: the file is damaged in a way that no crash explains.
     """
-    file = newest_value(disk, IDENTITY_FILE, _file.decode)
+    file = read_last_record(disk, IDENTITY_FILE, _file_decoder.decode)
     if file is None:
         return None
     if file.format != FORMAT:
         raise StorageCorrupt(f"{IDENTITY_FILE}: unknown format version {file.format}")
-    secret = _open(file.secret, unlock)
-    own = Credentials(
+    secret = _decrypt_secret(file.secret, unlock)
+    credentials = Credentials(
         file.node_id,
         file.cluster_id,
         file.role,
@@ -125,22 +144,22 @@ def load_credentials(disk: Mapping[str, bytes], unlock: bytes) -> tuple[Credenti
         file.trust,
         secret.new_swarm,
     )
-    if not _keys_match(own):
+    if not _keys_match_certificates(credentials):
         raise StorageCorrupt(f"{IDENTITY_FILE}: a key is another certificate's")
-    return own, b"" if file.secret.algorithm is Algorithm.NONE else unlock
+    return credentials, b"" if file.secret.algorithm is Algorithm.NONE else unlock
 
 
-def _keys_match(own: Credentials) -> bool:
-    pairs = [(own.chain, own.key)]
-    if own.new_swarm is not None:
-        pairs.append((own.new_swarm.root_ca.certificate, own.new_swarm.root_ca.key))
+def _keys_match_certificates(credentials: Credentials) -> bool:
+    pairs = [(credentials.chain, credentials.key)]
+    if credentials.new_swarm is not None:
+        pairs.append((credentials.new_swarm.root_ca.certificate, credentials.new_swarm.root_ca.key))
     try:
-        return all(is_for(chain, key) for chain, key in pairs)
+        return all(matches_private_key(chain, key) for chain, key in pairs)
     except (InvalidSpec, ValueError):
         return False
 
 
-def _open(encrypted: MaybeEncryptedRecord, unlock: bytes) -> _Secret:
+def _decrypt_secret(encrypted: MaybeEncryptedRecord, unlock: bytes) -> _PrivateCredentials:
     plain = encrypted.data
     if encrypted.algorithm is not Algorithm.NONE:
         if not unlock:
@@ -150,23 +169,27 @@ def _open(encrypted: MaybeEncryptedRecord, unlock: bytes) -> _Secret:
         except StorageCorrupt:
             raise WrongKey(f"{IDENTITY_FILE}: this is not its unlock key") from None
     try:
-        return _secret.decode(plain)
+        return _secret_decoder.decode(plain)
     except (msgspec.DecodeError, ValueError) as error:
         raise StorageCorrupt(f"{IDENTITY_FILE}: not a key: {error}") from None
 
 
 def create_swarm(name: str, entropy: Entropy, now: Instant) -> Credentials:
-    """Create a swarm of one manager; `now` is the wall-clock time."""
-    (credentials,) = create_swarm_of((name,), entropy, now).values()
+    """Create the credentials of a new swarm's only manager; `now` is the wall-clock time."""
+    (credentials,) = create_swarm_with_managers((name,), entropy, now).values()
     return credentials
 
 
-def create_swarm_of(names: Sequence[str], entropy: Entropy, now: Instant) -> dict[str, Credentials]:
-    """Create a swarm of these managers; return their credentials by name."""
+def create_swarm_with_managers(
+    names: Sequence[str], entropy: Entropy, now: Instant
+) -> dict[str, Credentials]:
+    """Create the credentials of a new swarm's founding managers, keyed by manager name."""
     new_swarm = create_cluster_ca(new_id(entropy), entropy, now)
     ids = {name: new_id(entropy) for name in names}
     new_swarm = replace(new_swarm, managers=tuple((id, name) for name, id in ids.items()))
-    return {name: _manager(id, new_swarm, entropy, now) for name, id in ids.items()}
+    return {
+        name: _issue_founder_credentials(id, new_swarm, entropy, now) for name, id in ids.items()
+    }
 
 
 def issue_credentials(
@@ -175,22 +198,28 @@ def issue_credentials(
     """Create a manager's credentials, signed with the root's key."""
     key = new_private_key(entropy)
     subject = Subject(id, MANAGER, cluster_id)
-    chain = issue(authority_of(root_ca), new_request(key), subject, now, new_serial(entropy))
+    chain = issue(
+        get_signing_authority(root_ca), create_csr(key), subject, now, new_serial(entropy)
+    )
     return Credentials(id, cluster_id, NodeRole.MANAGER, chain, key, root_ca.trust)
 
 
-def renew_if_invalid(
-    own: Credentials, cluster: Cluster, entropy: Entropy, now: Instant
+def renew_certificate_if_invalid(
+    credentials: Credentials, cluster: Cluster, entropy: Entropy, now: Instant
 ) -> Credentials | None:
-    """Issue a manager's certificate again with the root's key; None if the present one is valid."""
+    """Reissue a manager's certificate with the root key, or return None if it is still valid."""
     try:
-        verify(own.chain, own.trust, now)
+        verify(credentials.chain, credentials.trust, now)
     except Untrusted:
-        assert cluster.root_ca is not None, "it had a certificate"
-        return issue_credentials(cluster.root_ca, own.node_id, own.cluster_id, entropy, now)
+        assert cluster.root_ca is not None, "renewing a node certificate requires a root CA"
+        return issue_credentials(
+            cluster.root_ca, credentials.node_id, credentials.cluster_id, entropy, now
+        )
     return None
 
 
-def _manager(id: str, new_swarm: NewSwarm, entropy: Entropy, now: Instant) -> Credentials:
-    own = issue_credentials(new_swarm.root_ca, id, new_swarm.cluster_id, entropy, now)
-    return replace(own, new_swarm=new_swarm)
+def _issue_founder_credentials(
+    id: str, new_swarm: InitialSwarmState, entropy: Entropy, now: Instant
+) -> Credentials:
+    credentials = issue_credentials(new_swarm.root_ca, id, new_swarm.cluster_id, entropy, now)
+    return replace(credentials, new_swarm=new_swarm)

@@ -1,4 +1,4 @@
-"""Serves `docker events`: sends the swarm's events to the clients of a manager.
+"""The server side of `docker events`, which streams swarm events to the clients of a manager.
 
     manager ──commits──> history of 256 events ──events since a time──┐
                └─────────────── new events ───────────────────────────┴──> clients, until a time
@@ -9,7 +9,7 @@ Invariants:
     I1. A client gets every event once, in the order in which this machine learned of them.
 
 Source: moby daemon/events.go, daemon/events/events.go, daemon/cluster/noderunner.go
-(watchClusterEvents). Not here: filtering and formatting (`dockercli`). The engine's own events
+(watchClusterEvents). The client filters and formats the events. The engine's own events
 (of containers, images, …) are not simulated.
 """
 
@@ -24,7 +24,7 @@ from simswarm.swarm.base.effects import Call, Outbox, TimerKey
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import labels
-from simswarm.swarm.manager.watch_api import WatchApi, events_of
+from simswarm.swarm.manager.watch_api import WatchApi, build_watch_events
 from simswarm.swarm.model.objects import Node, Service, Task
 from simswarm.swarm.model.specs import Replicated
 from simswarm.swarm.store import Change
@@ -35,17 +35,20 @@ from simswarm.swarm.wire.watch import EventBatch, FollowEvents, SwarmEvent, Watc
 
 EVENTS_OWNER = "events"
 HISTORY_LIMIT = 256
-"""Source: moby daemon/events/events.go (eventsLimit); there the events of containers count too."""
+"""The maximum number of past events that are retained.
+
+Source: moby daemon/events/events.go (eventsLimit), where container events count too.
+"""
 WATCH_DELAY: Duration = 500 * MILLISECOND
 """Time from the start of the manager until the engine watches its store. Earlier commits cause no
 events. Source: swarmkit node/node.go (initManagerConnection)."""
 
 _KINDS: tuple[KindName, ...] = ("Node", "Service", "Network", "Secret", "Config")
-"""The kinds of objects with events. Tasks have none, only their containers."""
+"""The object kinds that emit swarm events; tasks emit none."""
 
 
 class EngineEvents:
-    """The history of events, and the clients that follow new ones."""
+    """The event history and the active subscriptions behind `docker events` on one node."""
 
     def __init__(self, out: Outbox) -> None:
         self._out = out
@@ -55,12 +58,12 @@ class EngineEvents:
         """Commits, each with the time when this node learned of it. Each has at least one event;
         events are derived only when a client asks for them."""
         self.commits = 0
-        """The number of commits that the history has got."""
+        """The total number of commits that have been added to the history."""
         self._followers: dict[int, None] = {}
-        """The ids of their calls."""
+        """The call ids of the clients that are subscribed to new events."""
 
     def follow(self, watches: WatchApi) -> None:
-        """Record the events of this machine's manager, which has just started."""
+        """Start recording the store events of this node's newly started manager."""
         self._watches_from = self._out.now.mono + WATCH_DELAY
         watches.listen(_KINDS, self.on_commit)
 
@@ -72,81 +75,83 @@ class EngineEvents:
         self._history.append((now.wall, changes))
         self.commits += 1
         if self._followers:
-            events = events_of(changes, _KINDS)
+            events = build_watch_events(changes, _KINDS)
             reply = EventBatch(
-                tuple(_swarm_event(_time_of(event, now.wall), event) for event in events)
+                tuple(
+                    _build_swarm_event(_get_event_time(event, now.wall), event) for event in events
+                )
             )
             for call in self._followers:
                 self._out.reply(call, reply, last=False)
 
     def accept(self, call: Call) -> None:
-        """Answer a client with past events, and send it new ones until the requested end."""
+        """Send a client the past events, and stream new events until the requested end time."""
         try:
             request = codec.decode(call.frame)
-            assert isinstance(request, FollowEvents), "its tag says so"
+            assert isinstance(request, FollowEvents), "expected a FollowEvents request"
         except RemoteProtocolError as error:
             self._out.reply(call.id, CallFailed(error.code, error.message))
             return
-        past, remaining = self._past_events(request), 0
+        past, remaining = self._list_past_events(request), 0
         if request.until is not None:
             remaining = request.until - self._out.now.wall
             if remaining < 0:
                 self._out.reply(call.id, EventBatch(past, last=True))
                 return
-            self._out.set_timer(_end_timer(call.id), remaining)
+            self._out.set_timer(_make_end_timer_key(call.id), remaining)
         self._followers[call.id] = None
         self._out.reply(call.id, EventBatch(past), last=False)
 
     def cancel(self, call: int) -> bool:
-        """Stop sending events for a call; False if the call doesn't follow events."""
+        """Cancel a client's event subscription; return False if the call has no subscription."""
         if call not in self._followers:
             return False
         del self._followers[call]
-        self._out.cancel_timer(_end_timer(call))
+        self._out.cancel_timer(_make_end_timer_key(call))
         return True
 
     def on_timer(self, key: TimerKey) -> None:
-        """End a call at the time that its client requested."""
+        """End a client's event stream when its requested end time (`--until`) is reached."""
         call = int(key.name)
         if call in self._followers:
             del self._followers[call]
             self._out.reply(call, EventBatch(last=True))
 
-    def after(self, commits: int) -> list[SwarmEvent]:
-        """Return the events of the history without those of the first `commits`, oldest first."""
+    def list_events_after(self, commits: int) -> list[SwarmEvent]:
+        """Return the retained events that follow the first `commits` commits, oldest first."""
         skipped = max(0, len(self._history) - (self.commits - commits))
         return [
-            _swarm_event(_time_of(event, seen_at), event)
+            _build_swarm_event(_get_event_time(event, seen_at), event)
             for seen_at, changes in islice(self._history, skipped, None)
-            for event in events_of(changes, _KINDS)
+            for event in build_watch_events(changes, _KINDS)
         ]
 
-    def _past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
+    def _list_past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
         """Return the events of the requested period from the history, oldest first."""
         if request.since is None and request.until is None:
             return ()
-        found: list[SwarmEvent] = []
-        for event in reversed(self.after(0)[-HISTORY_LIMIT:]):
+        events: list[SwarmEvent] = []
+        for event in reversed(self.list_events_after(0)[-HISTORY_LIMIT:]):
             if event.at < (request.since or 0):
                 break
             if request.until is None or event.at <= request.until:
-                found.append(event)
-        return tuple(reversed(found))
+                events.append(event)
+        return tuple(reversed(events))
 
 
-def _end_timer(call: int) -> TimerKey:
+def _make_end_timer_key(call: int) -> TimerKey:
     return TimerKey(EVENTS_OWNER, 0, str(call))
 
 
-def _time_of(event: WatchEvent, now: Instant) -> Instant:
-    """Return the time of the write; for a removal `now`, because the store has no time for it."""
+def _get_event_time(event: WatchEvent, now: Instant) -> Instant:
+    """Return the time at which the object was written, or `now` for a removal event."""
     if event.object is None or event.action is WatchAction.REMOVE:
         return now
     meta = event.object.meta
     return meta.created_at if event.action is WatchAction.CREATE else meta.updated_at
 
 
-def _swarm_event(at: Instant, event: WatchEvent) -> SwarmEvent:
+def _build_swarm_event(timestamp: Instant, event: WatchEvent) -> SwarmEvent:
     item, attributes = event.object, {}
     if isinstance(item, Node):
         attributes["name"] = item.hostname
@@ -154,26 +159,30 @@ def _swarm_event(at: Instant, event: WatchEvent) -> SwarmEvent:
         attributes["name"] = item.name if isinstance(item, Task) else item.spec.name
     if isinstance(item, Node) and isinstance(event.old, Node):
         old = event.old
-        attributes |= _difference("availability", old.spec.availability, item.spec.availability)
-        attributes |= _difference("role", old.role, item.role)
-        attributes |= _difference("state", old.status.state, item.status.state)
+        attributes |= _describe_attribute_change(
+            "availability", old.spec.availability, item.spec.availability
+        )
+        attributes |= _describe_attribute_change("role", old.role, item.role)
+        attributes |= _describe_attribute_change("state", old.status.state, item.status.state)
     elif isinstance(item, Service) and isinstance(event.old, Service):
-        attributes |= _service_changes(event.old, item)
-    return SwarmEvent(at, event.kind, event.action, event.id, labels(attributes))
+        attributes |= _describe_service_changes(event.old, item)
+    return SwarmEvent(timestamp, event.kind, event.action, event.id, labels(attributes))
 
 
-def _service_changes(old: Service, new: Service) -> dict[str, str]:
+def _describe_service_changes(old: Service, new: Service) -> dict[str, str]:
     before, after = old.spec.mode, new.spec.mode
-    attributes = _difference("image", old.spec.task.container.image, new.spec.task.container.image)
+    attributes = _describe_attribute_change(
+        "image", old.spec.task.container.image, new.spec.task.container.image
+    )
     if isinstance(before, Replicated) and isinstance(after, Replicated):
-        attributes |= _difference("replicas", before.replicas, after.replicas)
+        attributes |= _describe_attribute_change("replicas", before.replicas, after.replicas)
     if new.update_status is not None:
-        was = None if old.update_status is None else old.update_status.state
-        attributes |= _difference("updatestate", was, new.update_status.state)
+        old_state = None if old.update_status is None else old.update_status.state
+        attributes |= _describe_attribute_change("updatestate", old_state, new.update_status.state)
     return attributes
 
 
-def _difference(name: str, old: str | int | None, new: str | int) -> dict[str, str]:
+def _describe_attribute_change(name: str, old: str | int | None, new: str | int) -> dict[str, str]:
     """Return the old and new value of an attribute; empty if they are equal."""
     if old == new:
         return {}

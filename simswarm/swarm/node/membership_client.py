@@ -1,13 +1,13 @@
-"""Obtains a node's membership in the Raft group, and deletes it when the node is demoted.
+"""The client side of Raft membership: join the Raft group, and delete its state on demotion.
 
     join ──> delete files of an earlier membership ──> ask a manager ──RaftJoined──> save it
-                                                       ^ refused, silent │             │ durable
+                                                       ^ refused/timeout │             │ durable
                                                        └──── later ──────┘             v
                                                                               the manager starts
     leave ──> empty the file `membership` ──durable──> delete the manager's files
 
-A node that has given up its membership keeps an empty one in the file: only a node that never was a
-member uses the one that the bootstrap list has for it.
+A node that has left the Raft group keeps an empty membership record in the file, because only a
+node that has never been a member may use its entry in the bootstrap member list.
 
 Invariants:
     I1. A manager runs only with a durable membership, which is deleted before the log that belongs
@@ -16,8 +16,8 @@ Invariants:
 
 Source: swarmkit node/node.go (superviseManager, runManager), manager/state/raft/raft.go
 (joinCluster).
-Not here: when a node becomes a manager (`swarm_lifecycle.py`), the manager that admits members
-(`manager/raft_membership.py`).
+`swarm_lifecycle.py` decides when a node becomes a manager, and `manager/raft_membership.py` is the
+server side that admits members.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from dataclasses import dataclass, field
 import msgspec
 
 from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Token, WriteMode
-from simswarm.swarm.base.records import newest_value
+from simswarm.swarm.base.records import read_last_record
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.config import Member, NodeConfig, RaftMemberConfig
 from simswarm.swarm.model.defaults import SESSION_BACKOFF_INITIAL, SESSION_BACKOFF_MAX
@@ -44,9 +44,12 @@ from simswarm.swarm.wire.raft_join import (
 
 MEMBER_FILE = "membership"
 MEMBERSHIP_OWNER = "membership"
-_ASK = TimerKey(MEMBERSHIP_OWNER, 0, "ask")
-ANSWER_TIMEOUT: Duration = 25 * SECOND
-"""Source: swarmkit manager/state/raft/raft.go (reqTimeout)."""
+_REQUEST_TIMER = TimerKey(MEMBERSHIP_OWNER, 0, "ask")
+JOIN_RESPONSE_TIMEOUT: Duration = 25 * SECOND
+"""The timeout for a request to join the Raft group.
+
+Source: swarmkit manager/state/raft/raft.go (reqTimeout).
+"""
 
 _NO_MEMBER = RaftMemberConfig(0, ())
 
@@ -55,7 +58,7 @@ _decode = msgspec.msgpack.Decoder(RaftMemberConfig).decode
 
 @dataclass(slots=True, eq=False, repr=False)
 class RaftMembershipClient:
-    """Asks for a membership in the Raft group, and stores it."""
+    """Requests this node's membership in the Raft group from a manager, and persists it."""
 
     _config: NodeConfig
     _out: Outbox
@@ -63,61 +66,61 @@ class RaftMembershipClient:
     """Called when a membership is durable, so that the manager may start."""
     _select_manager: Callable[[], Address | None]
     member: RaftMemberConfig | None = None
-    """The membership; it may not be durable yet."""
-    _wanted: bool = False
-    """This node should be a manager."""
+    """This node's Raft member configuration, which may not be durable yet."""
+    _should_be_manager: bool = False
+    """True if this node should be a manager."""
     _node_id: str = ""
     _delay: Duration = SESSION_BACKOFF_INITIAL
     _target: Address = ""
     _leader: Address = ""
-    """The leader according to the last refusal."""
+    """The leader hint from the last refused join request."""
     _saving: Token = 0
     _deleting: dict[Token, str] = field(default_factory=dict)
 
-    def load(self, disk: Mapping[str, bytes], own: Credentials) -> RaftMemberConfig | None:
-        """Return the membership at boot: that of an earlier boot, or of a founder of the swarm.
+    def load(self, disk: Mapping[str, bytes], credentials: Credentials) -> RaftMemberConfig | None:
+        """Return the Raft membership to boot with: a saved one, or a founding member's.
 
         Raises:
-            StorageCorrupt: the file is damaged in a way that no crash explains.
+            StorageCorrupt: The file is damaged in a way that no crash explains.
         """
-        member, config = newest_value(disk, MEMBER_FILE, _decode), self._config
+        member, config = read_last_record(disk, MEMBER_FILE, _decode), self._config
         if member is not None:
             self.member = None if member == _NO_MEMBER else member
         elif MEMBER_FILE in disk:
             return None
         elif config.members:
-            self._save(config.bootstrap_member)
-        elif own.new_swarm is not None:
-            founder = Member(1, config.name, config.address, own.node_id)
-            self._save(RaftMemberConfig(1, (founder,)))
-        self._wanted = self.member is not None
+            self._save_membership(config.bootstrap_member)
+        elif credentials.new_swarm is not None:
+            founder = Member(1, config.name, config.address, credentials.node_id)
+            self._save_membership(RaftMemberConfig(1, (founder,)))
+        self._should_be_manager = self.member is not None
         return self.member
 
     def join(self, node_id: str) -> None:
-        """Obtain a membership, unless this node has one."""
+        """Ask to join the Raft group, unless this node is already a member."""
         self._node_id = node_id
-        if not self._wanted:
-            self._wanted = True
-            self._begin()
+        if not self._should_be_manager:
+            self._should_be_manager = True
+            self._start_joining()
 
     def leave(self) -> None:
-        """Give up the membership, and delete everything that the manager has written."""
-        self._wanted = False
-        self._out.cancel_timer(_ASK)
+        """Delete the Raft membership, and then all files that the manager has written."""
+        self._should_be_manager = False
+        self._out.cancel_timer(_REQUEST_TIMER)
         self.member = None
         self._saving = 0
         if MEMBER_FILE in self._out.files:
-            self._deleting[self._write(_NO_MEMBER)] = MEMBER_FILE
+            self._deleting[self._write_member_file(_NO_MEMBER)] = MEMBER_FILE
         else:
-            self._clear()
+            self._delete_manager_files()
 
     @property
     def manager_files(self) -> tuple[str, ...]:
-        """The files of the present manager, or of an earlier one."""
+        """The names of the files written by the current manager or an earlier one."""
         return tuple(file for file in self._out.files if file.startswith(MEMBER_FILES))
 
     @property
-    def is_clearing(self) -> bool:
+    def is_deleting_old_files(self) -> bool:
         """True while files of an earlier membership are being deleted."""
         return bool(self._deleting)
 
@@ -130,21 +133,23 @@ class RaftMembershipClient:
             case MemberHealthCheck():
                 self._out.send(source, MemberHealthy(), Channel.CONTROL)
             case RaftJoined(member):
-                if self._is_asking and source == self._target:
-                    self._out.cancel_timer(_ASK)
-                    self._save(member)
+                if self._needs_membership and source == self._target:
+                    self._out.cancel_timer(_REQUEST_TIMER)
+                    self._save_membership(member)
             case JoinRaftRefused(leader=leader):
-                if self._is_asking and source == self._target:
-                    elsewhere = leader and leader != source
-                    self._leader = leader if elsewhere else ""
-                    self._out.set_timer(_ASK, 0 if elsewhere else self._next_delay())
+                if self._needs_membership and source == self._target:
+                    is_redirect = leader and leader != source
+                    self._leader = leader if is_redirect else ""
+                    self._out.set_timer(
+                        _REQUEST_TIMER, 0 if is_redirect else self._next_backoff_delay()
+                    )
 
-    def peer_lost(self, target: Address) -> None:
-        """Ask again later: the answer may have been lost with the stream."""
-        if target == self._target and self._is_asking:
-            self._out.set_timer(_ASK, self._next_delay())
+    def on_peer_lost(self, target: Address) -> None:
+        """Schedule a retry, because the response may have been lost with the connection."""
+        if target == self._target and self._needs_membership:
+            self._out.set_timer(_REQUEST_TIMER, self._next_backoff_delay())
 
-    def written(self, token: Token) -> None:
+    def on_written(self, token: Token) -> None:
         if token == self._saving:
             self._saving = 0
             if self.member is not None:
@@ -152,51 +157,51 @@ class RaftMembershipClient:
             return
         file = self._deleting.pop(token, None)
         if file == MEMBER_FILE:
-            self._clear()
+            self._delete_manager_files()
         elif file is not None:
-            self._begin()
+            self._start_joining()
 
-    def ask(self) -> None:
-        """Ask a manager for a membership, if one is wanted and can be used."""
-        if not self._is_asking:
+    def request_membership(self) -> None:
+        """Send a `JoinRaft` request if this node needs a membership and has no stale files."""
+        if not self._needs_membership:
             return
         target = self._leader or self._select_manager()
         self._leader = ""
         if target is None:
-            self._out.set_timer(_ASK, self._next_delay())
+            self._out.set_timer(_REQUEST_TIMER, self._next_backoff_delay())
             return
         self._target = target
         request = JoinRaft(self._node_id, self._config.name, self._config.address)
         self._out.send(target, request, Channel.CONTROL)
-        self._out.set_timer(_ASK, ANSWER_TIMEOUT)
+        self._out.set_timer(_REQUEST_TIMER, JOIN_RESPONSE_TIMEOUT)
 
-    # ── parts ────────────────────────────────────────────────────────────────────────────────
+    # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
     @property
-    def _is_asking(self) -> bool:
-        return self._wanted and self.member is None and not self.is_clearing
+    def _needs_membership(self) -> bool:
+        return self._should_be_manager and self.member is None and not self.is_deleting_old_files
 
-    def _begin(self) -> None:
-        if self._is_asking:
+    def _start_joining(self) -> None:
+        if self._needs_membership:
             self._delay = SESSION_BACKOFF_INITIAL
-            self.ask()
+            self.request_membership()
 
-    def _next_delay(self) -> Duration:
+    def _next_backoff_delay(self) -> Duration:
         delay = self._delay
         self._delay = min(2 * delay, SESSION_BACKOFF_MAX)
         return delay
 
-    def _save(self, member: RaftMemberConfig) -> None:
+    def _save_membership(self, member: RaftMemberConfig) -> None:
         self.member = member
-        self._saving = self._write(member)
+        self._saving = self._write_member_file(member)
 
-    def _write(self, member: RaftMemberConfig) -> Token:
+    def _write_member_file(self, member: RaftMemberConfig) -> Token:
         return self._out.write(
             MEMBER_FILE, WriteMode.REPLACE, (msgspec.msgpack.encode(member),), MEMBERSHIP_OWNER
         )
 
-    def _clear(self) -> None:
-        """Delete the manager's files, now that its membership is deleted."""
+    def _delete_manager_files(self) -> None:
+        """Delete the manager's state files, after its Raft membership file has been deleted."""
         for file in self.manager_files:
             self._deleting[self._out.write(file, WriteMode.REMOVE, (), MEMBERSHIP_OWNER)] = file
-        self._begin()
+        self._start_joining()

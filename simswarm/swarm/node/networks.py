@@ -1,8 +1,8 @@
-"""A node's part in the swarm's networks.
+"""Service discovery and overlay networking on one node, driven by gossip.
 
-The node publishes its running tasks in gossiped tables, and derives from what others publish which
-names, virtual IPs and ports it knows, and on which host an address is. No node reads the managers'
-tables: so a node that hasn't heard of a change yet sends requests to the wrong place.
+The node publishes its running tasks in gossiped tables. From the rows that other nodes publish, it
+derives its DNS names, virtual IPs, published ports and the host of each address. No node reads the
+managers' store for this, so a node misroutes requests until a change has been gossiped to it.
 
     running task ──> endpoint and peer rows ──gossip──> other nodes: discovery, overlay
     before SIGTERM: the row says disabled               weight 0, no names
@@ -32,12 +32,12 @@ from simswarm.swarm.model.networks import OVERLAY, Attachment
 from simswarm.swarm.model.objects import GOSSIP_KEYS, NetworkKey, Node, Task
 
 NETWORKS_OWNER = "networks"
-_NEXT = TimerKey(NETWORKS_OWNER, 0, "gossip")
+_GOSSIP_TIMER = TimerKey(NETWORKS_OWNER, 0, "gossip")
 ENDPOINTS, PEERS = "endpoint_table", "overlay_peer_table"
 """Names of the gossiped tables, as in libnetwork."""
 INGRESS = "ingress"
 CLIENT = "client@"
-"""With a node's address, it stands for the address of a container there that is no task."""
+"""The prefix added to a node's address to form the pseudo-address of a standalone client."""
 
 
 class EndpointRow(Value, frozen=True):
@@ -50,32 +50,35 @@ class EndpointRow(Value, frozen=True):
 
 
 class PeerRow(Value, frozen=True):
-    """A row of the peer table: the host of an address."""
+    """A row of the overlay peer table, which maps an overlay address to its host."""
 
     address: str
     host: Address
 
 
 _encode = msgspec.json.Encoder().encode
-_endpoints = msgspec.json.Decoder(EndpointRow)
-_peers = msgspec.json.Decoder(PeerRow)
+_endpoint_decoder = msgspec.json.Decoder(EndpointRow)
+_peer_decoder = msgspec.json.Decoder(PeerRow)
 
 
 class NodeNetworks:
-    """The networks, names and addresses that one node knows."""
+    """One node's gossip agent, and the DNS and overlay tables that are derived from gossip."""
 
     def __init__(self, address: Address, out: Outbox, entropy: Entropy, tuning: Tuning) -> None:
         self.discovery = ServiceDiscovery()
         self.overlays: dict[str, OverlayPeers] = {}
-        """By network."""
+        """The overlay forwarding tables, by network id."""
         self.attachments: tuple[Attachment, ...] | None = None
-        """This node's own addresses; None until a manager has told it."""
+        """This node's own network attachments, or None until a manager has sent them."""
         self.announces_starting = False
-        """True if containers send real packets, whose answers must find them before they are
-        healthy. Simulated calls come from the node's own address."""
+        """True if the addresses of starting tasks are published in the peer table.
+
+        Real containers need this to receive responses before they are healthy. Simulated calls come
+        from the node's own address.
+        """
         self._address, self._out = address, out
         self._members: dict[Address, dict[str, MemberState]] = {}
-        """By node and gossip name; until its old name is dead, a restarted node has two."""
+        """Member states by address and gossip name. A restarted node briefly has two names."""
         self._network_names: dict[str, str] = {}
         self._deadline: Instant | None = None
         """The time for which the timer is set."""
@@ -85,7 +88,7 @@ class NodeNetworks:
             address,
             entropy,
             out.now.mono,
-            send=self._send,
+            send=self._send_gossip,
             tables=self,
             members=self,
             tuning=tuning,
@@ -93,25 +96,25 @@ class NodeNetworks:
         self._balancers: dict[str, str] = {}
         """By network: the address of this node's load balancer there."""
         self._balancer_ids: dict[str, str] = {}
-        """By network: the id of that endpoint, which is new at every join."""
+        """The endpoint id of the load balancer on each network; it changes with every join."""
         self._entropy = entropy.fork("endpoints")
         self._clients: dict[str, bool] = {}
-        """The networks of clients that are no tasks; True once they are attached."""
+        """The networks used by standalone clients, each mapped to True once it is attached."""
         self._published: dict[str, tuple[Task, bool]] = {}
-        """By task: the task as published, and whether it takes requests."""
+        """The published tasks by id, each with a flag that is True if it accepts requests."""
         self._announced: dict[str, Task] = {}
         """The starting tasks, which have rows only in the peer table."""
         self._followed: list[tuple[Task, bool]] | None = None
-        """The last argument of `follow`; None if this node's networks may have changed since."""
+        """The tasks of the last `sync_endpoints`; None if the networks may have changed since."""
         self._has_joined = False
         self._unreadable: set[Address] = set()
         """The nodes whose last message couldn't be decrypted."""
-        self.schedule()
+        self.schedule_gossip()
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
     def on_timer(self) -> None:
-        """Do the gossip that is due."""
+        """Attach waiting clients, and run the gossip timers that are due."""
         self._deadline = None
         if self._clients and self._has_joined:
             self._attach_clients()
@@ -127,8 +130,8 @@ class NodeNetworks:
             self._out.observe("gossip.unreadable", source=source, key=message.key)
         self.gossip.receive(source, message, self._out.now.mono)
 
-    def on_keys(self, keys: Iterable[NetworkKey]) -> None:
-        """Follow the keys that the managers announce."""
+    def on_gossip_keys(self, keys: Iterable[NetworkKey]) -> None:
+        """Update the key ring with the gossip keys that the managers announce."""
         ring = self.gossip.keys
         had_keys = bool(ring.installed)
         if ring.follow(key.lamport for key in keys if key.subsystem == GOSSIP_KEYS) and had_keys:
@@ -137,7 +140,7 @@ class NodeNetworks:
     def on_session(self, node: Node, managers: Collection[Address]) -> None:
         """Join the gossip group through the managers, and the networks that this node is on."""
         if not self.gossip.keys.installed:
-            return  # The first leader is still creating them; another message follows.
+            return  # The first leader is still creating the keys; another message follows.
         self._followed = None
         self.attachments = node.attachments
         if not self._has_joined and managers:
@@ -147,35 +150,38 @@ class NodeNetworks:
             self._network_names[attachment.network_id] = attachment.name
             if attachment.name == INGRESS:
                 self.discovery.ingress = attachment.network_id
-        self._follow_attachments()
+        self._sync_attachments()
 
-    def _follow_attachments(self) -> None:
+    def _sync_attachments(self) -> None:
         """Join the networks that the managers have attached this node to, and leave the others.
 
-        For another address the node leaves a network and joins it again. While a container uses a
+        If its address changes, the node leaves a network and rejoins it. While a container uses a
         network, the node stays on it with its old address (moby executor.go: Configure).
         """
-        wanted = {one.network_id: _ip(one.addresses[0]) for one in self.attachments or ()}
+        wanted = {
+            attachment.network_id: _strip_prefix_length(attachment.addresses[0])
+            for attachment in self.attachments or ()
+        }
         tasks = (*(task for task, _ in self._published.values()), *self._announced.values())
         used = {attachment.network_id for task in tasks for attachment in task.networks}
         for network, address in list(self._balancers.items()):
             if wanted.get(network) != address and network not in used:
                 del self._balancers[network]
-                self._leave(network, address, self._balancer_ids.pop(network))
-                if not self.is_on(network):
-                    self._observe_network(network, "leave")
+                self._remove_overlay_peer(network, address, self._balancer_ids.pop(network))
+                if not self.is_attached_to(network):
+                    self._trace_network_action(network, "leave")
                     self.gossip.db.leave_network(network)
         for network, address in wanted.items():
             if network not in self._balancers:
-                self._enter(network)
+                self._ensure_network_joined(network)
                 self._balancers[network] = address
                 self._balancer_ids[network] = new_id(self._entropy)
-                self._join(network, address, self._balancer_ids[network])
+                self._add_overlay_peer(network, address, self._balancer_ids[network])
 
     def attach_client(self, network: str, name: str) -> bool:
-        """Keep this node on a network, as `docker run --network` does; True once it is.
+        """Attach a standalone client, like `docker run --network`; return True once it is attached.
 
-        The node enters the network at its next timer. The managers aren't involved.
+        The node joins the network at its next timer. The managers aren't involved.
         """
         self._network_names[network] = name
         return self._clients.setdefault(network, False)
@@ -183,20 +189,21 @@ class NodeNetworks:
     def _attach_clients(self) -> None:
         for network, is_attached in self._clients.items():
             if not is_attached:
-                self._enter(network)
+                self._ensure_network_joined(network)
                 self._clients[network] = True
-                self._join(network, CLIENT + self._address, new_id(self._entropy))
+                self._add_overlay_peer(network, CLIENT + self._address, new_id(self._entropy))
 
-    def _enter(self, network: str) -> None:
-        if not self.is_on(network):
-            self._observe_network(network, "join")
+    def _ensure_network_joined(self, network: str) -> None:
+        if not self.is_attached_to(network):
+            self._trace_network_action(network, "join")
             self.gossip.join_network(network, self._out.now.mono)
 
-    def follow(self, tasks: Iterable[tuple[Task, bool]]) -> None:
-        """Publish the tasks whose containers run.
+    def sync_endpoints(self, tasks: Iterable[tuple[Task, bool]]) -> None:
+        """Publish, disable and withdraw endpoints so that they match the running tasks.
 
         Args:
-            tasks: each with True if it takes requests, False if it is about to stop.
+            tasks: The running tasks, each with True if it accepts requests, or False if it is about
+                to stop.
         """
         before, self._followed = self._followed, list(tasks)
         if self._followed == before:
@@ -205,132 +212,153 @@ class NodeNetworks:
         for id, (task, was_enabled) in list(self._published.items()):
             if id not in running:
                 del self._published[id]
-                self._withdraw(task)
-                self._follow_attachments()
+                self._withdraw_endpoints(task)
+                self._sync_attachments()
             elif was_enabled and not running[id][1]:
                 self._published[id] = (task, False)
-                self._disable(task)
+                self._disable_endpoints(task)
         for id, (task, is_enabled) in running.items():
-            if id not in self._published and is_enabled and self._is_attached(task):
+            if (
+                id not in self._published
+                and is_enabled
+                and self._is_attached_to_task_networks(task)
+            ):
                 self._published[id] = (task, True)
-                self._publish(task)
+                self._publish_endpoints(task)
 
-    def follow_starting(self, tasks: Iterable[Task]) -> None:
-        """Tell peers the addresses of tasks that aren't healthy yet; call it after `follow`."""
-        starting = {task.id: task for task in tasks if self._is_attached(task)}
+    def publish_starting_tasks(self, tasks: Iterable[Task]) -> None:
+        """Publish the addresses of tasks that aren't healthy yet.
+
+        Call this after `sync_endpoints`.
+        """
+        starting = {task.id: task for task in tasks if self._is_attached_to_task_networks(task)}
         for id, task in self._announced.items():
             if id not in starting:
-                for attachment in self._attachments(task):
-                    self._leave(attachment.network_id, _ip(attachment.addresses[0]), id)
+                for attachment in self._list_overlay_attachments(task):
+                    self._remove_overlay_peer(
+                        attachment.network_id, _strip_prefix_length(attachment.addresses[0]), id
+                    )
         for id, task in starting.items():
             if id not in self._announced:
-                for attachment in self._attachments(task):
-                    self._join(attachment.network_id, _ip(attachment.addresses[0]), id)
+                for attachment in self._list_overlay_attachments(task):
+                    self._add_overlay_peer(
+                        attachment.network_id, _strip_prefix_length(attachment.addresses[0]), id
+                    )
         has_ended = not self._announced.keys() <= starting.keys()
         self._announced = starting
         if has_ended:
-            self._follow_attachments()
+            self._sync_attachments()
 
     def leave(self) -> None:
         """Leave all networks and the gossip group."""
-        for network in filter(self.is_on, self._network_names):
-            self._observe_network(network, "leave")
+        for network in filter(self.is_attached_to, self._network_names):
+            self._trace_network_action(network, "leave")
         self.gossip.leave(self._out.now.mono)
 
-    def is_on(self, network: str) -> bool:
-        """True if containers of this node can be on the network."""
+    def is_attached_to(self, network: str) -> bool:
+        """Return True if this node has joined the network, for a load balancer or a client."""
         return network in self._balancers or self.has_client(network)
 
-    def own_address(self, network: str) -> str:
-        """Return the address that others need to answer this node; empty if it has none there."""
+    def get_source_address(self, network: str) -> str:
+        """Return this node's source address on a network, or "" if it has none there."""
         client = CLIENT + self._address if self.has_client(network) else ""
         return self._balancers.get(network, client)
 
     def has_client(self, network: str) -> bool:
-        """True if a client that is no task keeps this node on the network."""
+        """Return True if a standalone client is attached to the network on this node."""
         return self._clients.get(network, False)
 
-    def schedule(self) -> None:
+    def schedule_gossip(self) -> None:
         """Set the timer for the next gossip; called at the end of every step."""
         deadline = self.gossip.next_deadline(self._out.now.mono)
         if deadline != self._deadline:
             self._deadline = deadline
-            self._out.set_timer(_NEXT, max(0, deadline - self._out.now.mono))
+            self._out.set_timer(_GOSSIP_TIMER, max(0, deadline - self._out.now.mono))
 
     # ── this node's tasks ────────────────────────────────────────────────────────────────────
 
-    def _publish(self, task: Task) -> None:
+    def _publish_endpoints(self, task: Task) -> None:
         is_announced = self._announced.pop(task.id, None) is not None
-        for attachment in self._attachments(task):
-            row = _row(task, attachment)
-            self._write(Key(attachment.network_id, ENDPOINTS, task.id), row)
+        for attachment in self._list_overlay_attachments(task):
+            row = _build_endpoint_row(task, attachment)
+            self._upsert_gossip_table_row(Key(attachment.network_id, ENDPOINTS, task.id), row)
             if not is_announced:
-                self._join(attachment.network_id, row.endpoint.address, task.id)
-            self._add(row)
+                self._add_overlay_peer(attachment.network_id, row.endpoint.address, task.id)
+            self._add_service_record(row)
 
-    def _disable(self, task: Task) -> None:
-        for attachment in self._attachments(task):
-            row = _row(task, attachment, is_disabled=True)
-            self.gossip.db.update(Key(attachment.network_id, ENDPOINTS, task.id), _text(row))
-            self._change(row)
+    def _disable_endpoints(self, task: Task) -> None:
+        for attachment in self._list_overlay_attachments(task):
+            row = _build_endpoint_row(task, attachment, is_disabled=True)
+            self.gossip.db.update(
+                Key(attachment.network_id, ENDPOINTS, task.id), _serialize_row(row)
+            )
+            self._disable_service_record(row)
 
-    def _withdraw(self, task: Task) -> None:
-        for attachment in self._attachments(task):
-            network, row = attachment.network_id, _row(task, attachment)
+    def _withdraw_endpoints(self, task: Task) -> None:
+        for attachment in self._list_overlay_attachments(task):
+            network, row = attachment.network_id, _build_endpoint_row(task, attachment)
             self.gossip.db.delete(Key(network, ENDPOINTS, task.id))
-            self._leave(network, row.endpoint.address, task.id)
-            self._remove(row)
+            self._remove_overlay_peer(network, row.endpoint.address, task.id)
+            self._remove_service_record(row)
 
-    def _join(self, network: str, address: str, endpoint: str) -> None:
-        """Tell the peers of a network that an address is on this node."""
-        self._write(Key(network, PEERS, endpoint), PeerRow(address, self._address))
-        self._overlay(network).join(address, endpoint)
+    def _add_overlay_peer(self, network: str, address: str, endpoint: str) -> None:
+        """Publish a local endpoint's address in the peer table, and add it to the overlay."""
+        self._upsert_gossip_table_row(
+            Key(network, PEERS, endpoint), PeerRow(address, self._address)
+        )
+        self._get_or_create_overlay(network).join(address, endpoint)
 
-    def _leave(self, network: str, address: str, endpoint: str) -> None:
+    def _remove_overlay_peer(self, network: str, address: str, endpoint: str) -> None:
         self.gossip.db.delete(Key(network, PEERS, endpoint))
-        self._overlay(network).leave(address, endpoint)
+        self._get_or_create_overlay(network).leave(address, endpoint)
 
-    def _is_attached(self, task: Task) -> bool:
-        """False while the managers haven't attached this node to all networks of its task."""
+    def _is_attached_to_task_networks(self, task: Task) -> bool:
+        """Return True if this node is attached to all overlay networks of the task."""
         overlays = sum(network.driver == OVERLAY for network in task.networks)
-        return len(self._attachments(task)) == overlays
+        return len(self._list_overlay_attachments(task)) == overlays
 
-    def _attachments(self, task: Task) -> list[Attachment]:
+    def _list_overlay_attachments(self, task: Task) -> list[Attachment]:
         """Return the task's addresses on the networks that span nodes."""
         return [network for network in task.networks if network.network_id in self._balancers]
 
-    def _write(self, place: Key, row: Value) -> None:
-        if place in self.gossip.db.entries:  # a container that was started again
-            self.gossip.db.update(place, _text(row))
+    def _upsert_gossip_table_row(self, entry_key: Key, row: Value) -> None:
+        if entry_key in self.gossip.db.entries:  # a container that was started again
+            self.gossip.db.update(entry_key, _serialize_row(row))
         else:
-            self.gossip.db.create(place, _text(row))
+            self.gossip.db.create(entry_key, _serialize_row(row))
 
     # ── changes by other nodes ───────────────────────────────────────────────────────────────
 
-    def on_entry(self, change: Change, place: Key, value: str) -> None:
-        """Handle a change of a table."""
-        if place.table == PEERS:
-            peer = _peers.decode(value)
-            overlay, claim = self._overlay(place.network), Peer(place.key, peer.host)
+    def on_entry(self, change: Change, entry_key: Key, value: str) -> None:
+        """Apply a change of a gossiped table to the local DNS and overlay state."""
+        if entry_key.table == PEERS:
+            peer = _peer_decoder.decode(value)
+            overlay, claim = (
+                self._get_or_create_overlay(entry_key.network),
+                Peer(entry_key.key, peer.host),
+            )
             if change is Change.CREATE:
                 overlay.add(peer.address, claim)
             else:
                 overlay.remove(peer.address, claim)
             return
-        row = _endpoints.decode(value)
+        row = _endpoint_decoder.decode(value)
         match change:
             case Change.CREATE:
-                self._add(row)
+                self._add_service_record(row)
             case Change.UPDATE if row.is_disabled:
-                self._change(row)
+                self._disable_service_record(row)
             case Change.DELETE:
-                self._remove(row)
+                self._remove_service_record(row)
 
     def on_node(self, address: str, *, is_up: bool) -> None:
-        """Do nothing: members are identified by name."""
+        """Ignore this NetworkDB callback; `on_member` handles membership changes by name."""
 
     def on_member(self, member: Member, *, was_gone: bool) -> None:
-        """Record the state of another node: the best one of its gossip names."""
+        """Trace a change of another node's gossip state.
+
+        If the node has several member names, the healthiest of their states is used.
+        """
         states = self._members.setdefault(member.address, {})
         before = min(states.values(), default=None)
         states[member.name] = member.state
@@ -338,7 +366,7 @@ class NodeNetworks:
             node = self.gossip.db.nodes.get(name)
             if node is None or (name != member.name and state >= MemberState.DEAD):
                 del states[name]
-            elif node.state is NodeState.LEFT:  # Only the name that was heard of last counts.
+            elif node.state is NodeState.LEFT:  # Only the most recently seen name counts.
                 states[name] = MemberState.LEFT
         after = min(states.values(), default=MemberState.LEFT)
         if after is not before:
@@ -352,19 +380,19 @@ class NodeNetworks:
 
     # ── tables of this node ──────────────────────────────────────────────────────────────────
 
-    def _add(self, row: EndpointRow) -> None:
+    def _add_service_record(self, row: EndpointRow) -> None:
         self.discovery.add(row.endpoint)
-        self._observe(row, "add")
+        self._trace_service_record(row, "add")
 
-    def _change(self, row: EndpointRow) -> None:
+    def _disable_service_record(self, row: EndpointRow) -> None:
         self.discovery.disable(row.endpoint)
-        self._observe(row, "disable")
+        self._trace_service_record(row, "disable")
 
-    def _remove(self, row: EndpointRow) -> None:
+    def _remove_service_record(self, row: EndpointRow) -> None:
         self.discovery.remove(row.endpoint)
-        self._observe(row, "remove")
+        self._trace_service_record(row, "remove")
 
-    def _observe(self, row: EndpointRow, action: str) -> None:
+    def _trace_service_record(self, row: EndpointRow, action: str) -> None:
         endpoint = row.endpoint
         self._out.observe(
             "overlay.record",
@@ -376,23 +404,25 @@ class NodeNetworks:
             name=endpoint.name,
         )
 
-    def _observe_network(self, network: str, action: str) -> None:
+    def _trace_network_action(self, network: str, action: str) -> None:
         self._out.observe("overlay.network", network=self._network_names[network], action=action)
 
-    def _overlay(self, network: str) -> OverlayPeers:
+    def _get_or_create_overlay(self, network: str) -> OverlayPeers:
         if network not in self.overlays:
             self.overlays[network] = OverlayPeers(self._address)
         return self.overlays[network]
 
-    def _send(self, target: Address, message: GossipMessage, is_stream: bool) -> None:
+    def _send_gossip(self, target: Address, message: GossipMessage, is_stream: bool) -> None:
         self._out.send(target, message, Channel.GOSSIP_STREAM if is_stream else Channel.GOSSIP)
 
 
-def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> EndpointRow:
+def _build_endpoint_row(
+    task: Task, attachment: Attachment, *, is_disabled: bool = False
+) -> EndpointRow:
     """Return the row that publishes a task on a network."""
     network, endpoint = attachment.network_id, task.endpoint
-    known = () if endpoint is None else endpoint.virtual_ips
-    virtual = [entry for entry in known if entry.network_id == network]
+    all_virtual_ips = () if endpoint is None else endpoint.virtual_ips
+    virtual_ips = [entry for entry in all_virtual_ips if entry.network_id == network]
     is_ingress = attachment.name == INGRESS
     ports = () if endpoint is None or not is_ingress else endpoint.ports
     return EndpointRow(
@@ -400,10 +430,10 @@ def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> En
             task.id,
             network,
             task.name,
-            _ip(attachment.addresses[0]),
+            _strip_prefix_length(attachment.addresses[0]),
             task.service_name,
             task.service_id,
-            _ip(virtual[0].address) if virtual else "",
+            _strip_prefix_length(virtual_ips[0].address) if virtual_ips else "",
             tuple(
                 IngressPort(port.published, port.target, port.protocol)
                 for port in ports
@@ -416,10 +446,10 @@ def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> En
     )
 
 
-def _ip(address: str) -> str:
-    """Remove the length of the subnet: `10.0.1.5/24` is `10.0.1.5`."""
+def _strip_prefix_length(address: str) -> str:
+    """Remove the prefix length from an address: `10.0.1.5/24` becomes `10.0.1.5`."""
     return address.partition("/")[0]
 
 
-def _text(row: Value) -> str:
+def _serialize_row(row: Value) -> str:
     return _encode(row).decode()

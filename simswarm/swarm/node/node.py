@@ -1,4 +1,4 @@
-"""One machine of the swarm: a plain object with one entry point.
+"""A swarm node as a state machine: each input goes to `Node.step`, which returns effects.
 
     boot(config, disk, entropy, now)          step(input, now) ──▶ [effect, …]
                                                    │
@@ -8,13 +8,13 @@
                                            calls ──┘ manager | lifecycle | events of the engine
 
 `SwarmLifecycle` starts and stops the manager and the agent; this module passes inputs on to them.
-Nothing is performed in here: components record effects in the outbox, and the driver performs them
-when the step is over. A crash drops the object and keeps the disk.
+The node performs no I/O: components record effects in the outbox, and the driver performs them
+after the step. A crash drops the object and keeps the disk.
 
 Invariants:
     I1. `step` is not re-entered, and the monotonic clock never goes back.
-    I2. Nothing that a peer or a client sends raises: a frame that can't be decoded, or that its
-        sender may not send, is dropped and observed.
+    I2. No input from a peer or client raises an exception: a frame that can't be decoded, or that
+        its sender isn't authorized to send, is dropped and traced.
     I3. A write that fails stops the node, which relies on its writes being durable.
     I4. A node that can't read its disk sends nothing to its peers until it has left the swarm.
 
@@ -47,7 +47,7 @@ from simswarm.swarm.base.effects import (
     Shutdown,
     TimerFired,
     Written,
-    share_nothing,
+    share_without_interning,
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, StorageCorrupt
@@ -61,11 +61,11 @@ from simswarm.swarm.node.enrolment import ENROLMENT_OWNER
 from simswarm.swarm.node.events import EVENTS_OWNER, EngineEvents
 from simswarm.swarm.node.membership_client import MEMBERSHIP_OWNER
 from simswarm.swarm.node.networks import NETWORKS_OWNER
-from simswarm.swarm.node.refusals import NOT_A_MANAGER_TEXT, Idle
-from simswarm.swarm.node.swarm_lifecycle import LIFECYCLE_OWNER, OWN_CALLS, SwarmLifecycle
+from simswarm.swarm.node.refusals import NOT_A_MANAGER_TEXT, InactiveReason
+from simswarm.swarm.node.swarm_lifecycle import LIFECYCLE_CALLS, LIFECYCLE_OWNER, SwarmLifecycle
 from simswarm.swarm.raftmember.consensus import CONSENSUS_OWNERS
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.access import may_send
+from simswarm.swarm.wire.access import is_authorized_sender
 from simswarm.swarm.wire.ca import CertificateRefused, FromCA, ToCA
 from simswarm.swarm.wire.codec import Message
 from simswarm.swarm.wire.control import CallFailed
@@ -86,10 +86,10 @@ _REFUSALS = (SessionRefused, JoinRaftRefused, CertificateRefused)
 
 
 class Node:
-    """A machine: its lifecycle in the swarm, and the engine's events."""
+    """A swarm node, which routes each input to its manager, agent or another component."""
 
     def __init__(
-        self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
+        self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_without_interning
     ) -> None:
         self._out = Outbox(codec.encode, now, share)
         self._config, self._entropy = config, entropy
@@ -97,7 +97,7 @@ class Node:
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self.events)
         self._stepping = False
         self.is_stopping = False
-        """True from the order to shut down."""
+        """True once a `Shutdown` input has been received."""
         self._halted = False
 
     @classmethod
@@ -107,28 +107,28 @@ class Node:
         disk: Mapping[str, bytes],
         entropy: Entropy,
         now: Now,
-        share: Share = share_nothing,
+        share: Share = share_without_interning,
     ) -> tuple[Node, list[Effect]]:
         """Start a machine from its disk; return it and its first effects.
 
         `entropy` must differ in every boot. If the disk is damaged in a way that no
-        crash explains, the node takes no part in its swarm, and only answers its clients.
+        crash explains, the node stays out of its swarm, and only responds to its clients.
         """
         node = cls(config, entropy, now, share)
         try:
             node.lifecycle.boot(disk)
         except StorageCorrupt as error:
-            node._refuse_disk(error, disk)
+            node._fail_on_corrupt_disk(error, disk)
         return node, node._out.drain()
 
     @property
     def manager(self) -> Manager | None:
-        """The manager; None on workers."""
+        """The node's manager component, or None on a worker."""
         return self.lifecycle.manager
 
     @property
     def agent(self) -> Agent | None:
-        """The agent; None until this machine has joined."""
+        """The node's agent, or None until the node has joined a swarm."""
         return self.lifecycle.agent
 
     @property
@@ -143,14 +143,14 @@ class Node:
 
     @property
     def role(self) -> NodeRole:
-        """The role in the certificate; before there is one, the configured role."""
-        own = self.credentials
-        return self.lifecycle.config.role if own is None else own.role
+        """The role in the node's certificate, or the configured role if it has no certificate."""
+        credentials = self.credentials
+        return self.lifecycle.config.role if credentials is None else credentials.role
 
     def step(self, input: Input, now: Now) -> list[Effect]:
-        """React to one input; the returned effects are to be performed in order."""
+        """Process one input, and return the effects that the caller must perform in order."""
         out = self._out
-        assert not self._stepping, "a step within a step"
+        assert not self._stepping, "step() must not be re-entered"
         assert now.mono >= out.now.mono, "the monotonic clock went back"
         out.now = now
         if self._halted:
@@ -160,13 +160,13 @@ class Node:
         if not self.is_stopping:
             self.lifecycle.on_step_end()
         elif not self._halted and (self.agent is None or self.agent.has_left):
-            self._halt("shutdown")
+            self._halt_node("shutdown")
         self._stepping = False
         return out.drain()
 
     def check_invariants(self) -> None:
-        """Assert the invariants of all parts; call it between steps."""
-        assert not self._stepping, "checked within a step"
+        """Assert the invariants of all components; must be called between steps."""
+        assert not self._stepping, "invariants must be checked between steps"
         if self.manager is not None and not self._halted:
             self.manager.check_invariants()
         if self.agent is not None:
@@ -174,16 +174,16 @@ class Node:
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
-    def _deliver(self, delivery: Deliver) -> None:
+    def _on_delivery(self, delivery: Deliver) -> None:
         source, identity, lifecycle = delivery.source, delivery.identity, self.lifecycle
         try:
             message = self._out.share(codec.decode(delivery.frame))
         except RemoteProtocolError as error:
             self._out.observe("net.malformed", source=source, message=error.message)
             return
-        own, kind = lifecycle.enrolment.credentials, type(message)
-        cluster_id = "" if own is None else own.cluster_id
-        if not may_send(identity, kind, cluster_id):
+        credentials, kind = lifecycle.enrolment.credentials, type(message)
+        cluster_id = "" if credentials is None else credentials.cluster_id
+        if not is_authorized_sender(identity, kind, cluster_id):
             if kind in _REFUSALS and identity.node_id and identity.cluster_id == cluster_id:
                 self._on_refused_by_worker(source)
             else:
@@ -191,7 +191,7 @@ class Node:
                 self._out.observe("net.refused", source=source, message=text)
         elif kind not in _NOT_FOR_MANAGER:
             if lifecycle.manager is None:
-                self._refuse(source, message)
+                self._refuse_manager_message(source, message)
             else:
                 lifecycle.manager.deliver(source, identity, message, delivery.frame)
         elif self.is_stopping:
@@ -209,8 +209,8 @@ class Node:
         else:
             lifecycle.membership.receive(source, cast("_ToMembership", message))
 
-    def _refuse(self, source: Address, message: Message) -> None:
-        """Answer a message for managers as a node that isn't one."""
+    def _refuse_manager_message(self, source: Address, message: Message) -> None:
+        """Refuse a message that only a manager can handle, because this node isn't a manager."""
         code, text = "unavailable", NOT_A_MANAGER_TEXT
         if isinstance(message, FromAgent):
             refused = SessionRefused(message.session_id, code, text)
@@ -221,22 +221,22 @@ class Node:
             self._out.send(source, CertificateRefused(code, text), Channel.CONTROL)
 
     def _on_refused_by_worker(self, source: Address) -> None:
-        """End the attempts to reach a manager that was demoted, without waiting for a time-out.
+        """Abort pending requests to a demoted manager, without waiting for them to time out.
 
         Docker closes its port, so the connection is refused (seen on 20.10.24). A worker may use
-        any name, so the text of its refusal is ignored and an open session goes on.
+        any name, so the text of its refusal is ignored and an open session isn't closed.
         """
-        self.lifecycle.enrolment.peer_lost(source)
-        self.lifecycle.membership.peer_lost(source)
+        self.lifecycle.enrolment.on_peer_lost(source)
+        self.lifecycle.membership.on_peer_lost(source)
         if self.agent is not None and self.agent.session.phase is SessionPhase.OPENING:
-            self.agent.peer_lost(source, Channel.CONTROL)
+            self.agent.on_peer_lost(source, Channel.CONTROL)
 
-    def _timer(self, timer: TimerFired) -> None:
+    def _on_timer(self, timer: TimerFired) -> None:
         key, lifecycle = timer.key, self.lifecycle
         owner = key.owner
         if owner in AGENT_OWNERS:
             if lifecycle.agent is not None:
-                lifecycle.agent.timer(key)
+                lifecycle.agent.on_timer(key)
         elif self.is_stopping:
             return
         elif owner == ENROLMENT_OWNER:
@@ -249,92 +249,92 @@ class Node:
         elif owner == EVENTS_OWNER:
             self.events.on_timer(key)
         elif lifecycle.manager is not None:
-            lifecycle.manager.timer(key)
+            lifecycle.manager.on_timer(key)
 
-    def _written(self, written: Written) -> None:
+    def _on_write_completed(self, written: Written) -> None:
         owner, token = written.owner, written.token
         if owner in CONSENSUS_OWNERS and (manager := self.lifecycle.manager) is not None:
-            manager.written(written)
-            self._halted = written.error is not None  # the manager has observed it
+            manager.on_disk_write_done(written)
+            self._halted = written.error is not None  # The manager has traced the error.
         elif written.error is not None:
-            self._halt(f"write or fsync failed: {written.error}")
+            self._halt_node(f"write or fsync failed: {written.error}")
         elif owner in AGENT_OWNERS:
             if self.agent is not None:
-                self.agent.written(token)
+                self.agent.on_written(token)
         else:
             try:
                 self.lifecycle.on_written(owner, token)
             except StorageCorrupt as damage:
-                self._refuse_disk(damage, self._out.files)
+                self._fail_on_corrupt_disk(damage, self._out.files)
 
-    def _engine_result(self, result: EngineResult) -> None:
+    def _on_engine_result(self, result: EngineResult) -> None:
         if result.owner in AGENT_OWNERS:
             if self.agent is not None:
-                self.agent.engine_result(result)
+                self.agent.on_engine_result(result)
         elif self.manager is not None:
-            self.manager.engine_result(result)
+            self.manager.on_engine_result(result)
 
-    def _engine_event(self, event: EngineEvent) -> None:
+    def _on_engine_event(self, event: EngineEvent) -> None:
         if self.agent is not None:
-            self.agent.engine_event(event.occurrence)
+            self.agent.on_engine_event(event.occurrence)
 
-    def _posted(self, response: Posted) -> None:
+    def _on_http_response(self, response: Posted) -> None:
         if self.manager is not None:
-            self.manager.posted(response)
+            self.manager.on_http_response(response)
 
-    def _peer_lost(self, lost: PeerLost) -> None:
+    def _on_peer_lost(self, lost: PeerLost) -> None:
         if lost.channel is Channel.GOSSIP_STREAM:
             if self.lifecycle.networks is not None:
                 self.lifecycle.networks.gossip.on_unreachable(lost.target)
             return
-        self.lifecycle.enrolment.peer_lost(lost.target)
+        self.lifecycle.enrolment.on_peer_lost(lost.target)
         if lost.channel is Channel.CONTROL:
-            self.lifecycle.membership.peer_lost(lost.target)
+            self.lifecycle.membership.on_peer_lost(lost.target)
         if self.manager is not None:
-            self.manager.peer_lost(lost.target, lost.channel)
+            self.manager.on_peer_lost(lost.target, lost.channel)
         if self.agent is not None:
-            self.agent.peer_lost(lost.target, lost.channel)
+            self.agent.on_peer_lost(lost.target, lost.channel)
 
-    def _send_timed_out(self, timeout: SendTimedOut) -> None:
+    def _on_send_timed_out(self, timeout: SendTimedOut) -> None:
         if self.manager is not None:
-            self.manager.send_timed_out(timeout)
+            self.manager.on_send_timed_out(timeout)
 
-    def _call(self, call: Call) -> None:
-        tag = codec.tag_of(call.frame)
+    def _on_api_call(self, call: Call) -> None:
+        tag = codec.peek_tag(call.frame)
         if self.is_stopping:
             return  # The client's connection breaks when the node halts.
-        if tag in OWN_CALLS:
+        if tag in LIFECYCLE_CALLS:
             self.lifecycle.call(call)
         elif tag in _FOLLOW_EVENTS:
             self.events.accept(call)
-        elif self.lifecycle.idle is Idle.LOCKED:
+        elif self.lifecycle.idle is InactiveReason.LOCKED:
             files = tuple(self._out.files)
             try:
                 self.lifecycle.call(call)
             except StorageCorrupt as damage:
-                self._refuse_disk(damage, files)
+                self._fail_on_corrupt_disk(damage, files)
                 text = f"swarm component could not be started: {self.lifecycle.error}"
                 self._out.reply(call.id, CallFailed("", text))
         elif self.manager is not None:
-            self.manager.call(call)
+            self.manager.on_client_call(call)
         else:
             self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
 
-    def _call_cancelled(self, cancelled: CallCancelled) -> None:
+    def _on_call_cancelled(self, cancelled: CallCancelled) -> None:
         if not self.events.cancel(cancelled.id) and self.manager is not None:
-            self.manager.call_cancelled(cancelled.id)
+            self.manager.on_call_cancelled(cancelled.id)
 
-    def _shutdown(self, shutdown: Shutdown) -> None:
+    def _on_shutdown(self, shutdown: Shutdown) -> None:
         if not self.is_stopping:
             self.is_stopping = True
             self.lifecycle.shut_down()
 
-    def _halt(self, reason: str) -> None:
+    def _halt_node(self, reason: str) -> None:
         self._halted = True
         self._out.halt(reason)
 
-    def _refuse_disk(self, error: StorageCorrupt, files: Iterable[str]) -> None:
-        """Drop all that this step has started: nothing may leave a node with a damaged disk."""
+    def _fail_on_corrupt_disk(self, error: StorageCorrupt, files: Iterable[str]) -> None:
+        """Discard this step's effects and enter the failed state, because the disk is corrupt."""
         self._out.drain()
         self._out.files = dict.fromkeys(files)
         self.lifecycle = SwarmLifecycle(self._config, self._out, self._entropy, self.events)
@@ -343,17 +343,17 @@ class Node:
 
 _Handler = Callable[[Node, Any], None]
 _HANDLERS: Mapping[type, _Handler] = {
-    Deliver: Node._deliver,
-    PeerLost: Node._peer_lost,
-    SendTimedOut: Node._send_timed_out,
-    TimerFired: Node._timer,
-    Written: Node._written,
-    EngineResult: Node._engine_result,
-    EngineEvent: Node._engine_event,
-    Posted: Node._posted,
-    Call: Node._call,
-    CallCancelled: Node._call_cancelled,
-    Shutdown: Node._shutdown,
+    Deliver: Node._on_delivery,
+    PeerLost: Node._on_peer_lost,
+    SendTimedOut: Node._on_send_timed_out,
+    TimerFired: Node._on_timer,
+    Written: Node._on_write_completed,
+    EngineResult: Node._on_engine_result,
+    EngineEvent: Node._on_engine_event,
+    Posted: Node._on_http_response,
+    Call: Node._on_api_call,
+    CallCancelled: Node._on_call_cancelled,
+    Shutdown: Node._on_shutdown,
 }
-"""The handler of each input; a table, because every step uses it."""
+"""The handler for each input type. A table lookup is fast, and every step needs it."""
 assert set(_HANDLERS) == set(get_args(Input))

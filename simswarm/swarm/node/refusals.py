@@ -1,6 +1,7 @@
-"""A machine's refusals, in the words of Docker's engine.
+"""Docker Engine's error messages for swarm commands that a node can't serve in its current state.
 
-A machine may belong to a swarm without taking part (`Idle`). Docker's commands then:
+A node may belong to a swarm without being active in it (`InactiveReason`). The commands it then
+accepts are:
 
                 leave           init, join        init --force-new-cluster   all others
     JOINING     yes             refused           refused                    refused
@@ -21,19 +22,23 @@ from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.wire.control import LocalNodeState
 
 
-class Idle(Enum):
-    """The reason why a machine takes no part in its swarm."""
+class InactiveReason(Enum):
+    """The reason why a node that has swarm state isn't active in its swarm."""
 
     JOINING = 0
-    """No manager has admitted it yet."""
+    """No manager has admitted the node yet."""
     LOCKED = 1
-    """It was restarted and needs the unlock key."""
+    """The node was restarted and needs the unlock key."""
     FAILED = 2
-    """It can't use its files: they are damaged, or its certificate expired while it was off or
-    belongs to another root. The engine doesn't try again until it restarts."""
+    """The node's files are damaged, or its certificate has expired or belongs to another root.
+
+    The engine doesn't retry until it restarts.
+    """
     UNREADABLE = 3
-    """`--force-new-cluster` stopped it and could not read its locked disk. Until it restarts, the
-    engine says that it is in no swarm."""
+    """`--force-new-cluster` stopped the node and then failed to read its encrypted state.
+
+    Until it restarts, the engine reports that it isn't in a swarm.
+    """
 
 
 NO_SWARM_TEXT = (
@@ -48,7 +53,7 @@ NOT_IN_A_SWARM_TEXT = "This node is not part of a swarm"
 MANAGER_LEAVES_TEXT = (
     "You are attempting to leave the swarm on a node that is participating as a manager. "
 )
-"""The client adds what depends on the other managers (`docker/client/operations.py`)."""
+"""The start of the error; `docker/client/operations.py` appends details on the other managers."""
 LOCKED_TEXT = (
     "Swarm is encrypted and needs to be unlocked before it can be used. Please use "
     '"docker swarm unlock" to unlock it.'
@@ -70,36 +75,36 @@ _BAD_CERTIFICATE = (
 )
 
 
-def refusal(idle: Idle | None, *, has_agent: bool) -> str:
-    """Return the error for requests that only managers answer."""
-    if idle is Idle.LOCKED:
+def refusal(idle: InactiveReason | None, *, has_agent: bool) -> str:
+    """Return the error message for a request that only a manager can serve."""
+    if idle is InactiveReason.LOCKED:
         return LOCKED_TEXT
-    is_worker = idle is Idle.JOINING or (idle is None and has_agent)
+    is_worker = idle is InactiveReason.JOINING or (idle is None and has_agent)
     return NOT_A_MANAGER_TEXT if is_worker else NO_SWARM_TEXT
 
 
-def state_of(idle: Idle) -> LocalNodeState:
+def get_local_node_state(idle: InactiveReason) -> LocalNodeState:
     """Return the state that `docker info` shows."""
     match idle:
-        case Idle.JOINING:
+        case InactiveReason.JOINING:
             return "pending"
-        case Idle.LOCKED:
+        case InactiveReason.LOCKED:
             return "locked"
-        case Idle.FAILED:
+        case InactiveReason.FAILED:
             return "error"
-        case Idle.UNREADABLE:
+        case InactiveReason.UNREADABLE:
             return "inactive"
 
 
-def untrusted_error(reason: str) -> str:
+def format_certificate_error(reason: str) -> str:
     """Return the error of `docker info` for a certificate that isn't valid."""
     is_late_or_early = reason.endswith(("has expired", "not valid yet"))
     x509 = "x509: certificate has expired or is not yet valid"
     return _BAD_CERTIFICATE + (x509 if is_late_or_early else reason)
 
 
-def damage_error(reason: str) -> str:
-    """Return the error of `docker info` for a damaged file; `reason` begins with its name."""
+def format_corruption_error(reason: str) -> str:
+    """Return the `docker info` error for a corrupt file; `reason` starts with the file's name."""
     if reason.startswith(IDENTITY_FILE):
         return _BAD_CERTIFICATE + reason
     if reason.startswith((TASKS_FILE, CONTACTS_FILE)):

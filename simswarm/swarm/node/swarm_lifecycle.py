@@ -1,9 +1,9 @@
-"""Lets a machine create, join and leave a swarm, and runs its manager and agent.
+"""A node's swarm lifecycle: init, join, leave, and the start and stop of its manager and agent.
 
     init ──root, tokens, certificate──> leads alone
     join ──managers, token──> enrolment ──certificate──> agent, on managers also the manager
     leave ──tasks removed──> all files deleted ──durable──> in no swarm
-    force new cluster ──others ignored, tasks removed──> the only member ──leads──> answered
+    force new cluster ──others ignored, tasks removed──> the only member ──leads──> response
                       └─ its disk is locked ──> refused, tasks removed ──> UNREADABLE
 
 A node that is promoted joins the Raft group and starts its manager; one that is demoted, or was
@@ -11,8 +11,8 @@ removed from the group, stops it and deletes its files. Containers keep running.
 
 Source: swarmkit node/node.go; moby daemon/cluster/swarm.go (Init, Join, Leave); recorded from
 docker 20.10.24.
-Not here: certificates (`enrolment.py`), the routing of inputs (`node.py`), the commands that a
-machine refuses while it takes no part (`refusals.py`).
+Certificates are handled in `enrolment.py` and inputs are routed in `node.py`. `refusals.py` lists
+the commands that an inactive node refuses.
 """
 
 from __future__ import annotations
@@ -40,15 +40,15 @@ from simswarm.swarm.node.credentials import (
     Credentials,
     create_swarm,
     load_credentials,
-    renew_if_invalid,
+    renew_certificate_if_invalid,
 )
 from simswarm.swarm.node.enrolment import ENROLMENT_OWNER, ROLE_CHANGE_DELAY, Enrolment, Phase
 from simswarm.swarm.node.events import EngineEvents
 from simswarm.swarm.node.membership_client import MEMBERSHIP_OWNER, RaftMembershipClient
 from simswarm.swarm.node.networks import NodeNetworks
-from simswarm.swarm.node.refusals import Idle
-from simswarm.swarm.pki.datakeys import WrongKey, human_key, parse_key
-from simswarm.swarm.pki.verify import Untrusted, issuer_of, verify
+from simswarm.swarm.node.refusals import InactiveReason
+from simswarm.swarm.pki.datakeys import WrongKey, format_unlock_key, parse_unlock_key
+from simswarm.swarm.pki.verify import Untrusted, get_issuer_key_id, verify
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import (
     CallFailed,
@@ -65,129 +65,138 @@ from simswarm.swarm.wire.control import (
 from simswarm.swarm.wire.dispatcher import SessionMessage
 
 JOIN_TIMEOUT: Duration = 20 * SECOND
-"""Source: moby daemon/cluster/swarm.go (swarmConnectTimeout)."""
+"""The timeout for joining a swarm.
+
+Source: moby daemon/cluster/swarm.go (swarmConnectTimeout).
+"""
 LIFECYCLE_OWNER = "node"
-_JOINING = TimerKey(LIFECYCLE_OWNER, 0, "joining")
-_ALONE = TimerKey(LIFECYCLE_OWNER, 0, "alone")
-_REINSTATE = TimerKey(MEMBERSHIP_OWNER, 0, "reinstate")
-CLEAR_TIMEOUT: Duration = 15 * SECOND
+_JOIN_TIMER = TimerKey(LIFECYCLE_OWNER, 0, "joining")
+_NEW_CLUSTER_TIMER = TimerKey(LIFECYCLE_OWNER, 0, "alone")
+_REJOIN_RAFT_TIMER = TimerKey(MEMBERSHIP_OWNER, 0, "reinstate")
+TASK_REMOVAL_TIMEOUT: Duration = 15 * SECOND
 """Time that `--force-new-cluster` waits for this node's containers to stop. Source: moby
 daemon/cluster/noderunner.go (Stop)."""
 ROLE_CHANGE_TIMEOUT: Duration = 32 * SECOND
 """Time that a manager removed from the Raft group waits for another role: 16 s, then it
 renews its certificate, and another 16 s. Source: swarmkit node/node.go (roleChangeTimeout)."""
-OWN_CALLS = codec.tags(GetInfo, LeaveSwarm, JoinSwarm, ForceNewCluster, InitSwarm)
-"""Tags of the calls that are answered here in any state."""
+LIFECYCLE_CALLS = codec.tags(GetInfo, LeaveSwarm, JoinSwarm, ForceNewCluster, InitSwarm)
+"""The tags of the API calls that `SwarmLifecycle` handles, regardless of the node's state."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class SwarmLifecycle:
-    """A machine's membership in a swarm, with its manager and agent."""
+    """Handles a node's swarm init, join and leave, and starts and stops its manager and agent."""
 
     config: NodeConfig
     _out: Outbox
     _entropy: Entropy
     _events: EngineEvents
     _raft: RaftSettings = field(init=False)
-    """The configured settings; `init` may replace some for one swarm."""
+    """The Raft settings from the node's configuration; `docker swarm init` may override some."""
     enrolment: Enrolment = field(init=False)
     membership: RaftMembershipClient = field(init=False)
     manager: Manager | None = None
     agent: Agent | None = None
-    """Present once this machine has joined."""
+    """The node's agent, or None until the node has joined a swarm."""
     networks: NodeNetworks | None = None
-    """Present while there is an agent, if the configuration asks for gossip."""
-    idle: Idle | None = None
+    """The gossip and overlay state, or None if there is no agent or gossip is disabled."""
+    idle: InactiveReason | None = None
     error: str = ""
-    """The reason for `Idle.FAILED`, as `docker info` shows it."""
+    """The reason for `InactiveReason.FAILED`, as `docker info` shows it."""
     _config_changes: int = 0
-    """Number of changes of the configuration in this boot."""
+    """The number of configuration changes since the node started."""
     _boots: int = 0
-    """Number of managers started in this boot."""
+    """The number of times the manager component has been started since the node started."""
     _removed: bool = False
-    """The manager was removed from the Raft group in this step."""
+    """True if the manager was removed from the Raft group while handling the current input."""
     _disk: Mapping[str, bytes] = field(default_factory=dict)
     """Files to recover from, until the agent has started."""
     _config_replaced: bool = False
-    """The configured join token and Raft members are no longer used."""
-    # ids of the calls to answer once init or join, --force-new-cluster, or leave is done; 0: none
+    """True if the configured join token and Raft members are no longer used."""
+    # ids of the pending init or join, --force-new-cluster and leave calls; 0 if there is none
     _join_call: int = 0
     _force_new_call: int = 0
     _leave_call: int = 0
     _last_write: Token = 0
-    """The write that ends the departure; 0 as long as there are tasks."""
+    """The final write of a `leave`, or 0 while tasks are still being removed."""
     _removes_tasks_first: bool = False
-    """Tasks are being removed before this manager continues alone."""
+    """True while `--force-new-cluster` waits for this node's tasks to be removed."""
 
     def __post_init__(self) -> None:
         self._raft = self.config.raft
-        self._use_config(self.config, "enrolment")
+        self._create_clients_from_config(self.config, "enrolment")
 
     # ── boot ─────────────────────────────────────────────────────────────────────────────────
 
     def boot(self, disk: Mapping[str, bytes]) -> None:
-        """Continue from the disk; a machine with an empty one creates a swarm or joins one.
-
-        Raises:
-            StorageCorrupt: the disk is damaged in a way that no crash explains.
-        """
+        """Recover from the disk or, if the disk is empty, create or join a swarm."""
         self._disk = disk
         self._out.files = dict.fromkeys(disk)
         contacts = load_contacts(disk)
         if contacts is not None:
             self._config_replaced = contacts.config_replaced
-            self._change_config(contacts.apply_to(self.config))
+            self._replace_node_config(contacts.apply_to(self.config))
         unlock = self.config.unlock_key
         try:
-            self._recover(parse_key(unlock) if unlock else b"")
+            self._recover_from_disk(parse_unlock_key(unlock) if unlock else b"")
         except WrongKey as locked:
-            self.idle = Idle.LOCKED
+            self.idle = InactiveReason.LOCKED
             self._out.observe("node.locked", message=locked.message)
 
     def fail(self, damage: StorageCorrupt) -> None:
-        """Take no part in the swarm until this machine leaves it; use it in place of `boot`."""
-        self.idle, self.error = Idle.FAILED, refusals.damage_error(damage.message)
+        """Enter the failed state because the disk is damaged. Call this instead of `boot`."""
+        self.idle, self.error = (
+            InactiveReason.FAILED,
+            refusals.format_corruption_error(damage.message),
+        )
         self._out.observe("node.failed", message=damage.message)
 
-    def _recover(self, unlock: bytes) -> None:
-        """Like `boot`; raises `WrongKey` if the disk is locked, and this is not its key."""
-        known = load_credentials(self._disk, unlock)
-        if known is not None:
-            own, self.enrolment.unlock = known
-            self._resume(own)
+    def _recover_from_disk(self, unlock: bytes) -> None:
+        """Restore the saved swarm state, or else join or create a swarm.
+
+        Raises:
+            WrongKey: The saved state is encrypted, and the unlock key is missing or wrong.
+        """
+        stored = load_credentials(self._disk, unlock)
+        if stored is not None:
+            credentials, self.enrolment.unlock = stored
+            self._resume_with_credentials(credentials)
             return
-        self._delete_files()  # a departure that was interrupted may have left files
+        self._delete_swarm_state_files()  # a departure that was interrupted may have left files
         if self.config.join_token:
-            self.idle = Idle.JOINING
+            self.idle = InactiveReason.JOINING
             self.enrolment.join()
-            self._check_joining()
+            self._check_join_progress()
         elif self.config.campaign:
             self._create_swarm()
 
-    def _resume(self, own: Credentials) -> None:
+    def _resume_with_credentials(self, credentials: Credentials) -> None:
         try:
-            verify(own.chain, own.trust, self._out.now.wall)
+            verify(credentials.chain, credentials.trust, self._out.now.wall)
         except Untrusted as error:
-            self.idle, self.error = Idle.FAILED, refusals.untrusted_error(error.message)
+            self.idle, self.error = (
+                InactiveReason.FAILED,
+                refusals.format_certificate_error(error.message),
+            )
             self._out.observe("node.certificate", action="expired", message=error.message)
             return
-        self.enrolment.resume(own)
-        self._on_certified(None, own)
+        self.enrolment.resume(credentials)
+        self._on_credentials_issued(None, credentials)
 
-    def _on_certified(self, before: Credentials | None, after: Credentials) -> None:
+    def _on_credentials_issued(self, before: Credentials | None, after: Credentials) -> None:
         """Use new credentials: start or stop the manager if the role has changed."""
         self._out.use_credentials(after.chain, after.key, after.trust)
-        manages = after.role is NodeRole.MANAGER
+        is_manager = after.role is NodeRole.MANAGER
         if before is None:
-            member = self.membership.load(self._disk, after) if manages else None
+            member = self.membership.load(self._disk, after) if is_manager else None
             if member is not None:
                 self._start_manager(member, self._disk, after)
             self._start_agent(after)
         elif (after.chain, after.trust) != (before.chain, before.trust) and self.agent is not None:
             if self.agent.is_registered and (node := self.agent.node) and node.role != after.role:
-                self.enrolment.renew(ROLE_CHANGE_DELAY)  # it has changed again in the meantime
-            self.agent.describe(self._description(after))
-        if manages:
+                self.enrolment.renew(ROLE_CHANGE_DELAY)  # The role has changed again meanwhile.
+            self.agent.update_description(self._build_node_description(after))
+        if is_manager:
             self.membership.join(after.node_id)
         elif before is None or before.role is NodeRole.MANAGER:
             self._stop_manager()
@@ -196,7 +205,7 @@ class SwarmLifecycle:
     # ── manager and agent ────────────────────────────────────────────────────────────────────
 
     def _start_manager(
-        self, member: RaftMemberConfig, disk: Mapping[str, bytes], own: Credentials
+        self, member: RaftMemberConfig, disk: Mapping[str, bytes], credentials: Credentials
     ) -> None:
         self._boots += 1
         name = "manager" if self._boots == 1 else f"manager/{self._boots}"
@@ -205,8 +214,8 @@ class SwarmLifecycle:
             disk,
             self._out,
             self._entropy.fork(name),
-            node_id=own.node_id,
-            new_swarm=own.new_swarm,
+            node_id=credentials.node_id,
+            new_swarm=credentials.new_swarm,
             owner=self,
             raft_member=member,
         )
@@ -228,20 +237,20 @@ class SwarmLifecycle:
             if self.agent is not None:
                 self.agent.use_manager(None)
 
-    def _on_member(self, member: RaftMemberConfig) -> None:
+    def _on_raft_joined(self, member: RaftMemberConfig) -> None:
         """Start the manager, unless it runs already because it founded the group."""
-        own = self.enrolment.credentials
-        if self.manager is None and own is not None:
-            self._start_manager(member, {}, own)
+        credentials = self.enrolment.credentials
+        if self.manager is None and credentials is not None:
+            self._start_manager(member, {}, credentials)
 
     def _select_manager(self) -> Address | None:
         return None if self.agent is None else self.agent.select_manager()
 
-    def _start_agent(self, own: Credentials) -> None:
-        config = replace(self.config, description=self._description(own))
+    def _start_agent(self, credentials: Credentials) -> None:
+        config = replace(self.config, description=self._build_node_description(credentials))
         self.agent = Agent(
             config,
-            own.node_id,
+            credentials.node_id,
             self._disk,
             self._out,
             self._entropy.fork("agent"),
@@ -256,19 +265,19 @@ class SwarmLifecycle:
         self._disk = {}
         self.agent.boot()
 
-    def _description(self, own: Credentials) -> NodeDescription:
-        known = self.config.description
-        tls = TLSInfo(own.trust, issuer_of(own.chain))
-        return replace(known, hostname=known.hostname or self.config.name, tls=tls)
+    def _build_node_description(self, credentials: Credentials) -> NodeDescription:
+        configured = self.config.description
+        tls = TLSInfo(credentials.trust, get_issuer_key_id(credentials.chain))
+        return replace(configured, hostname=configured.hostname or self.config.name, tls=tls)
 
     # ── callbacks of the manager and the agent's session ─────────────────────────────────────
 
     def on_cluster(self, cluster: Cluster) -> None:
         if cluster.root_ca is not None:
-            self.enrolment.drop_new_swarm()
+            self.enrolment.discard_bootstrap_root_ca()
         if cluster.unlock_version:
             if cluster.unlock_key and not self.enrolment.unlock:
-                self.enrolment.renew()  # the present key was on the disk in clear
+                self.enrolment.renew()  # The current key was stored unencrypted.
             self.enrolment.set_unlock_key(cluster.unlock_key)
 
     def on_removed(self) -> None:
@@ -276,16 +285,18 @@ class SwarmLifecycle:
         self._removed = True
 
     def on_loops_started(self) -> None:
-        """Renew this manager's certificate if it leads alone: nobody else can."""
-        own = self.enrolment.credentials
-        if self._force_new_call and own is not None and self.manager is not None:
+        """After `--force-new-cluster`, reissue this manager's certificate if it is invalid."""
+        credentials = self.enrolment.credentials
+        if self._force_new_call and credentials is not None and self.manager is not None:
             (cluster,) = self.manager.store.find(Cluster)
-            fresh = renew_if_invalid(own, cluster, self._entropy.fork("alone"), self._out.now.wall)
+            fresh = renew_certificate_if_invalid(
+                credentials, cluster, self._entropy.fork("alone"), self._out.now.wall
+            )
             if fresh is not None:
                 self.enrolment.adopt(fresh)
 
     def on_session(self, message: SessionMessage) -> None:
-        """Follow the managers' messages, which may require another certificate."""
+        """Apply a session message: update managers, roots and keys, and renew if necessary."""
         assert self.agent is not None
         if message.session_id != self.agent.session.id:
             return
@@ -295,79 +306,84 @@ class SwarmLifecycle:
             self._save_contacts()
         self.enrolment.managers = managers
         self.enrolment.set_trust(message.trust)
-        own, node = self.enrolment.credentials, message.node
+        credentials, node = self.enrolment.credentials, message.node
         if self.networks is not None:
-            self.networks.on_keys(message.network_keys)
+            self.networks.on_gossip_keys(message.network_keys)
             self.networks.on_session(node, managers)
-        if own is None:
+        if credentials is None:
             return
         if node.certificate is not None and node.certificate.state is Issuance.ROTATE:
             self.enrolment.renew()
-        elif node.role is not own.role:
+        elif node.role is not credentials.role:
             self.enrolment.renew(ROLE_CHANGE_DELAY)
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
     def on_timer(self, key: TimerKey) -> None:
-        own = self.enrolment.credentials
-        if key == _JOINING:
-            self._check_joining(too_long=True)
-        elif key == _ALONE:
+        credentials = self.enrolment.credentials
+        if key == _JOIN_TIMER:
+            self._check_join_progress(has_timed_out=True)
+        elif key == _NEW_CLUSTER_TIMER:
             self._create_new_cluster()
-        elif key != _REINSTATE:
-            self.membership.ask()
-        elif own is not None and own.role is NodeRole.MANAGER:
-            self.membership.join(own.node_id)
+        elif key != _REJOIN_RAFT_TIMER:
+            self.membership.request_membership()
+        elif credentials is not None and credentials.role is NodeRole.MANAGER:
+            self.membership.join(credentials.node_id)
 
     def on_written(self, owner: str, token: Token) -> None:
-        """Handle a durable write.
+        """Handle the completion of a disk write.
 
         Raises:
             StorageCorrupt: a manager or agent that starts now finds a damaged disk.
         """
         if owner == MEMBERSHIP_OWNER:
-            self.membership.written(token)
+            self.membership.on_written(token)
         elif owner == ENROLMENT_OWNER:
-            self.enrolment.written(token)
+            self.enrolment.on_written(token)
         elif self._leave_call and token == self._last_write:
             self._out.reply(self._leave_call, Left())
             self._leave_call = self._last_write = 0
 
     def on_step_end(self) -> None:
-        """Continue waiting commands, and publish the running tasks by gossip."""
+        """Resume pending swarm commands and gossip the running tasks, after each input."""
         calls = self._join_call or self._force_new_call or self._leave_call
         if calls or self._removed or self._removes_tasks_first or self.idle is not None:
-            self._continue_commands()
+            self._resume_waiting_commands()
         if self.networks is not None and self.agent is not None:
-            self.networks.follow(self.agent.running_tasks())
+            self.networks.sync_endpoints(self.agent.running_tasks())
             if self.networks.announces_starting:
-                self.networks.follow_starting(self.agent.starting_tasks())
-            self.networks.schedule()
+                self.networks.publish_starting_tasks(self.agent.starting_tasks())
+            self.networks.schedule_gossip()
 
-    def _continue_commands(self) -> None:
-        """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
+    def _resume_waiting_commands(self) -> None:
+        """Resume swarm commands that were waiting for an open session or for task removal."""
         if self._removed:
-            self._removed = False  # it probably becomes a worker; if not, it joins Raft again
+            # The node is probably being demoted. If not, it rejoins Raft after the timeout.
+            self._removed = False
             self._stop_manager()
             self.membership.leave()
-            self._out.set_timer(_REINSTATE, ROLE_CHANGE_TIMEOUT)
-        if self._join_call or self.idle is Idle.JOINING:
-            self._check_joining()
+            self._out.set_timer(_REJOIN_RAFT_TIMER, ROLE_CHANGE_TIMEOUT)
+        if self._join_call or self.idle is InactiveReason.JOINING:
+            self._check_join_progress()
         if self._force_new_call and self._is_registered:
             self._out.reply(self._force_new_call, self.info)
             self._force_new_call = 0
         leaves, agent = self._leave_call and not self._last_write, self.agent
-        if (leaves or self.idle is Idle.UNREADABLE) and agent is not None and agent.is_idle:
+        if (
+            (leaves or self.idle is InactiveReason.UNREADABLE)
+            and agent is not None
+            and agent.is_idle
+        ):
             agent.shutdown()
             self.agent = None
             self.stop_gossip()
             if leaves:
                 self._last_write = self._delete_membership()
             else:
-                self._change_config(with_managers(self.config))
+                self._replace_node_config(with_managers(self.config))
         if self._removes_tasks_first and (self.agent is None or self.agent.is_idle):
             self._removes_tasks_first = False
-            self._out.set_timer(_ALONE, 0)
+            self._out.set_timer(_NEW_CLUSTER_TIMER, 0)
 
     def shut_down(self) -> None:
         """Stop the manager and gossip, and begin to remove all containers without a report.
@@ -392,11 +408,11 @@ class SwarmLifecycle:
 
     @property
     def refusal(self) -> str:
-        """The error for requests that only managers answer."""
+        """The error message for a request that only a manager can serve."""
         return refusals.refusal(self.idle, has_agent=self.agent is not None)
 
     @property
-    def _is_bound(self) -> bool:
+    def _has_swarm_state(self) -> bool:
         return self.agent is not None or self.idle is not None
 
     @property
@@ -404,13 +420,14 @@ class SwarmLifecycle:
         """The machine's own view of its membership, as in `docker info`."""
         name, agent, idle = self.config.name, self.agent, self.idle
         if idle is not None or agent is None:
-            error = refusals.LOCKED_TEXT if idle is Idle.LOCKED else self.error
-            return Info("", name, False, refusals.state_of(idle) if idle else "inactive", error)
+            error = refusals.LOCKED_TEXT if idle is InactiveReason.LOCKED else self.error
+            state = "inactive" if idle is None else refusals.get_local_node_state(idle)
+            return Info("", name, False, state, error)
         is_ready = agent.was_registered
         return Info(agent.node_id, name, bool(self.manager), "active" if is_ready else "pending")
 
     def call(self, call: Call) -> None:
-        """Carry out a client's request to this machine.
+        """Handle an API call that is addressed to this node, such as swarm init, join or leave.
 
         Raises:
             StorageCorrupt: the disk that was unlocked is damaged.
@@ -428,11 +445,11 @@ class SwarmLifecycle:
                     self._begin_joining(call.id, with_managers(self.config, managers, token))
                     self.enrolment.join(availability)
                 case LeaveSwarm(force):
-                    self._leave(call.id, force=force)
+                    self._leave_swarm(call.id, force=force)
                 case ForceNewCluster():
                     self._begin_new_cluster(call.id)
                 case UnlockSwarm(key):
-                    self._unlock(key)
+                    self._unlock_manager(key)
                     self._out.reply(call.id, Unlocked())
                 case _:
                     raise Unavailable(refusals.LOCKED_TEXT)
@@ -441,19 +458,19 @@ class SwarmLifecycle:
         except SimswarmError as refusal:
             self._out.reply(call.id, CallFailed(refusal.code, refusal.message))
 
-    def _unlock(self, key: str) -> None:
+    def _unlock_manager(self, key: str) -> None:
         self.idle = None
         self.config = replace(self.config, unlock_key=key)
         try:
-            self._recover(parse_key(key))
+            self._recover_from_disk(parse_unlock_key(key))
         except WrongKey:
-            self.idle = Idle.LOCKED
+            self.idle = InactiveReason.LOCKED
             raise InvalidSpec(refusals.INVALID_KEY_TEXT) from None
         except SimswarmError:
-            self.idle = Idle.LOCKED
+            self.idle = InactiveReason.LOCKED
             raise
 
-    # ── into a swarm, and out of it ──────────────────────────────────────────────────────────
+    # ── joining and leaving ──────────────────────────────────────────────────────────────────
 
     def _begin_joining(self, call: int, config: NodeConfig) -> None:
         """Use a new configuration to create or join a swarm.
@@ -461,34 +478,34 @@ class SwarmLifecycle:
         Raises:
             Unavailable: this machine is in a swarm, is joining one, or has locked files of one.
         """
-        if self.idle is Idle.UNREADABLE:
+        if self.idle is InactiveReason.UNREADABLE:
             if self.agent is None:
                 self._delete_membership()
             raise Unavailable(refusals.LOCKED_TEXT)
-        if self._is_bound or self.enrolment.credentials is not None:
+        if self._has_swarm_state or self.enrolment.credentials is not None:
             raise Unavailable(refusals.IN_A_SWARM_TEXT)
-        self._change_config(config)
+        self._replace_node_config(config)
         self._config_replaced = True
         self._save_contacts()
         self._join_call = call
-        self.idle = Idle.JOINING
-        self._out.set_timer(_JOINING, JOIN_TIMEOUT)
+        self.idle = InactiveReason.JOINING
+        self._out.set_timer(_JOIN_TIMER, JOIN_TIMEOUT)
 
     def _create_swarm(self) -> None:
-        """Create a swarm, which begins as soon as its root is durable here."""
+        """Create a new swarm. The manager starts once the root CA has been written to disk."""
         config = self.config
         entropy = self._entropy.fork(
             f"found/{self._config_changes}" if self._config_changes else "found"
         )
         founder = create_swarm(config.name, entropy, self._out.now.wall)
         if config.cluster.autolock and founder.new_swarm is not None:
-            # nothing is ever on this disk in clear
+            # Set the unlock key first, so that no key is ever stored unencrypted.
             self.enrolment.unlock = founder.new_swarm.unlock_key
-            self.config = replace(config, unlock_key=human_key(self.enrolment.unlock))
+            self.config = replace(config, unlock_key=format_unlock_key(self.enrolment.unlock))
         self.enrolment.adopt(founder)
 
-    def _check_joining(self, *, too_long: bool = False) -> None:
-        """Answer the client that made this machine join, if the outcome is known."""
+    def _check_join_progress(self, *, has_timed_out: bool = False) -> None:
+        """Respond to the pending init or join call once it has succeeded, failed or timed out."""
         enrolment = self.enrolment
         has_failed = enrolment.phase is Phase.FAILED
         if has_failed:
@@ -496,35 +513,38 @@ class SwarmLifecycle:
         if not self._join_call:
             return
         if has_failed:
-            answer: Value = CallFailed("invalid argument", enrolment.why)
-            self._change_config(with_managers(self.config))
-        elif self._is_registered and self._knows_cluster:
-            answer = self.info
-        elif too_long:
-            answer = CallFailed("unavailable", refusals.JOIN_TIMEOUT_TEXT)
+            response: Value = CallFailed("invalid argument", enrolment.last_error)
+            self._replace_node_config(with_managers(self.config))
+        elif self._is_registered and self._has_cluster_object:
+            response = self.info
+        elif has_timed_out:
+            response = CallFailed("unavailable", refusals.JOIN_TIMEOUT_TEXT)
         else:
             return
-        self._out.cancel_timer(_JOINING)
-        self._out.reply(self._join_call, answer)
+        self._out.cancel_timer(_JOIN_TIMER)
+        self._out.reply(self._join_call, response)
         self._join_call = 0
 
     @property
     def _is_registered(self) -> bool:
-        """True if the managers know this machine as it is (swarmkit node/node.go: Ready)."""
+        """True if the agent has an open session with a manager (swarmkit node/node.go: Ready)."""
         return self.agent is not None and self.agent.is_registered
 
     @property
-    def _knows_cluster(self) -> bool:
+    def _has_cluster_object(self) -> bool:
         """True unless this is a manager that doesn't have the cluster object yet."""
-        own = self.enrolment.credentials
-        if own is not None and own.role is NodeRole.WORKER:
+        credentials = self.enrolment.credentials
+        if credentials is not None and credentials.role is NodeRole.WORKER:
             return True
         return self.manager is not None and bool(self.manager.store.find(Cluster))
 
-    def _leave(self, call: int, *, force: bool) -> None:
-        if self.idle is Idle.LOCKED and not force:
+    def _leave_swarm(self, call: int, *, force: bool) -> None:
+        if self.idle is InactiveReason.LOCKED and not force:
             raise Unavailable(refusals.LOCKED_LEAVES_TEXT)
-        if self.idle in (Idle.JOINING, Idle.LOCKED, Idle.FAILED) and not self._join_call:
+        if (
+            self.idle in (InactiveReason.JOINING, InactiveReason.LOCKED, InactiveReason.FAILED)
+            and not self._join_call
+        ):
             self._leave_call, self._last_write = call, self._delete_membership()
             return
         if self.agent is None or self.idle is not None or self._leave_call:
@@ -536,16 +556,18 @@ class SwarmLifecycle:
         self._leave_call = call
 
     def _delete_membership(self) -> Token:
-        """Delete the files of the swarm, and return the last write."""
-        self._change_config(replace(with_managers(self.config), unlock_key="", raft=self._raft))
+        """Delete this node's swarm state files, and return the token of the last write."""
+        self._replace_node_config(
+            replace(with_managers(self.config), unlock_key="", raft=self._raft)
+        )
         self.idle, self.error = None, ""
-        self._delete_files()
+        self._delete_swarm_state_files()
         self._config_replaced = True
         self._out.observe("node.left")
         return self._save_contacts()
 
-    def _delete_files(self) -> None:
-        """Delete all files of a swarm, this machine's identity first."""
+    def _delete_swarm_state_files(self) -> None:
+        """Delete all swarm state files, starting with the node's identity file."""
         for file in sorted(self._out.files, key=lambda file: (file != IDENTITY_FILE, file)):
             if file != CONTACTS_FILE:
                 self._out.write(file, WriteMode.REMOVE, ())
@@ -555,46 +577,50 @@ class SwarmLifecycle:
         record = msgspec.msgpack.encode(Contacts(self.config.managers, self._config_replaced))
         return self._out.write(CONTACTS_FILE, WriteMode.REPLACE, (record,), LIFECYCLE_OWNER)
 
-    def _change_config(self, config: NodeConfig) -> None:
+    def _replace_node_config(self, config: NodeConfig) -> None:
         self._config_changes += 1
-        self._use_config(config, f"enrolment/{self._config_changes}")
+        self._create_clients_from_config(config, f"enrolment/{self._config_changes}")
 
-    def _use_config(self, config: NodeConfig, stream: str) -> None:
+    def _create_clients_from_config(self, config: NodeConfig, stream: str) -> None:
         self.config = config
         out, entropy = self._out, self._entropy.fork(stream)
-        self.enrolment = Enrolment(self._on_certified, config, out, entropy, config.managers)
-        self.membership = RaftMembershipClient(config, out, self._on_member, self._select_manager)
+        self.enrolment = Enrolment(
+            self._on_credentials_issued, config, out, entropy, config.managers
+        )
+        self.membership = RaftMembershipClient(
+            config, out, self._on_raft_joined, self._select_manager
+        )
 
     # ── when the majority of managers is lost ────────────────────────────────────────────────
 
     def _begin_new_cluster(self, call: int) -> None:
-        """Ignore the other managers and remove this machine's tasks (`--force-new-cluster`).
+        """Begin `--force-new-cluster`: ignore the other managers, and remove this node's tasks.
 
         The other members are removed in a later step. Swarm restarts its node for this, without the
         unlock key; so it fails if the disk is locked.
         """
-        if self.idle is Idle.UNREADABLE:
+        if self.idle is InactiveReason.UNREADABLE:
             raise Unavailable(refusals.LOCKED_TEXT)
         if self.manager is None:
             raise Unavailable(
-                refusals.NOT_A_MANAGER_TEXT if self._is_bound else refusals.NO_SWARM_TEXT
+                refusals.NOT_A_MANAGER_TEXT if self._has_swarm_state else refusals.NO_SWARM_TEXT
             )
-        assert self.agent is not None, "it is in the swarm"
+        assert self.agent is not None, "expected the manager node to run an agent"
         if self.enrolment.unlock:
             self._stop_manager()
             self.agent.leave()
-            self.idle = Idle.UNREADABLE
+            self.idle = InactiveReason.UNREADABLE
             raise Unavailable(refusals.LOCKED_TEXT)
         self.manager.prepare_new_cluster()
         self._force_new_call = call
         self.agent.leave()
         self._removes_tasks_first = True
-        self._out.set_timer(_ALONE, CLEAR_TIMEOUT)
+        self._out.set_timer(_NEW_CLUSTER_TIMER, TASK_REMOVAL_TIMEOUT)
 
     def _create_new_cluster(self) -> None:
         self._removes_tasks_first = False
-        own = self.enrolment.credentials
-        if self.manager is not None and self.agent is not None and own is not None:
+        credentials = self.enrolment.credentials
+        if self.manager is not None and self.agent is not None and credentials is not None:
             self.agent.shutdown()
-            self._start_agent(own)
+            self._start_agent(credentials)
             self.manager.force_new_cluster()

@@ -3,7 +3,7 @@
     create_root ──> Authority ──issue(request, subject)──> chain: node's certificate, intermediates
                        └──cross_sign(newer root)──> an intermediate: the new key under the old root
 
-Chains and roots are PEM text, which people and tools can read. The names in a signing request are
+Chains and root certificates are PEM-encoded. The names in a signing request are
 ignored: the CA alone decides on the subject.
 
 Invariants:
@@ -13,7 +13,7 @@ Invariants:
 
 Source: swarmkit ca/certificates.go (CreateRootCA, ParseValidateAndSignCSR, CrossSignCACertificate)
 and the defaults of cloudflare's cfssl, which it uses; recorded certificates of Docker 20.10.
-Not here: verification (`verify.py`), the rules for issuing (`manager/ca/`).
+Verification is implemented in `verify.py`, and the issuance policy in `manager/ca/`.
 """
 
 from __future__ import annotations
@@ -34,30 +34,31 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.pki.keys import SHA256, loaded, new_private_key
+from simswarm.swarm.pki.keys import SHA256, load_private_key, new_private_key
 
 CA_NAME = "swarm-ca"
 MANAGER, WORKER = "manager", "worker"
 ROLE_UNITS = {MANAGER: "swarm-manager", WORKER: "swarm-worker"}
-"""Roles as written in certificates (OU)."""
+"""The organizational unit (OU) that represents each role in a certificate."""
 ROOT_LIFETIME: Duration = 630_720_000 * SECOND
 """20 years. Source: swarmkit ca/certificates.go RootCAExpiration."""
 NODE_LIFETIME: Duration = 2160 * HOUR
-"""90 days. Source: same, DefaultNodeCertExpiration."""
-LEAST_NODE_LIFETIME: Duration = 1 * HOUR
-"""Source: same, MinNodeCertExpiration."""
+"""Default validity of a node certificate: 90 days. Source: swarmkit DefaultNodeCertExpiration."""
+MIN_NODE_LIFETIME: Duration = 1 * HOUR
+"""Minimum validity of a node certificate. Source: swarmkit MinNodeCertExpiration."""
 BACKDATE: Duration = 1 * HOUR
-"""Certificates are valid from before their creation, for nodes whose clocks are behind. Source:
-same, CertBackdate.
+"""The time by which certificates are backdated, to tolerate nodes whose clocks are behind.
+
+Source: swarmkit CertBackdate.
 """
 MAX_REQUEST_BYTES = 8192
 MAX_CHAIN_BYTES = 32 * 1024
-"""Larger than any chain of a swarm; anything larger isn't parsed."""
+"""The size limit for parsing a certificate chain; it exceeds any chain that a swarm uses."""
 _SERIAL_BYTES = 20
 
 
 class Subject(Value, frozen=True):
-    """The identity that a certificate states."""
+    """The subject of a node certificate: node id, role and cluster id."""
 
     node_id: str
     role: str
@@ -71,7 +72,7 @@ class Authority(Value, frozen=True):
     certificate: bytes
     """The root certificate, in PEM."""
     key: bytes
-    """Empty if an external CA has it."""
+    """The CA's private key; empty if an external CA holds it."""
     intermediates: bytes = b""
     """Intermediates that are sent along with every certificate, so that nodes that know only an
     older root can verify it; PEM.
@@ -79,15 +80,15 @@ class Authority(Value, frozen=True):
 
 
 def create_root(entropy: Entropy, now: Instant) -> Authority:
-    """Create a new root with its key, valid from the wall-clock time `now`."""
+    """Create a root CA certificate and its key, valid from the wall-clock time `now`."""
     key = new_private_key(entropy)
-    public = loaded(key).public_key()
-    name = _name((NameOID.COMMON_NAME, CA_NAME))
-    begin = _minute(now) - 5 * MINUTE
-    builder = _ca_builder(name, public, begin, begin + ROOT_LIFETIME)
+    public = load_private_key(key).public_key()
+    name = _build_x509_name((NameOID.COMMON_NAME, CA_NAME))
+    begin = _round_to_minute(now) - 5 * MINUTE
+    builder = _create_ca_certificate_builder(name, public, begin, begin + ROOT_LIFETIME)
     signed = builder.issuer_name(name).serial_number(new_serial(entropy))
-    certificate = signed.sign(loaded(key), SHA256, ecdsa_deterministic=True)
-    return Authority(_pem(certificate), key)
+    certificate = signed.sign(load_private_key(key), SHA256, ecdsa_deterministic=True)
+    return Authority(_encode_pem(certificate), key)
 
 
 def cross_sign(old: Authority, new: bytes, entropy: Entropy) -> bytes:
@@ -99,51 +100,57 @@ def cross_sign(old: Authority, new: bytes, entropy: Entropy) -> bytes:
     Raises:
         InvalidSpec: `new` is not a certificate.
     """
-    theirs, ours = root_of(new), root_of(old.certificate)
-    end = min(_instant(theirs.not_valid_after_utc), _instant(ours.not_valid_after_utc))
-    begin = _instant(theirs.not_valid_before_utc)
-    public = theirs.public_key()
-    assert isinstance(public, ec.EllipticCurvePublicKey), "checked when it was taken"
-    return _cross_signed(old, _ca_builder(theirs.subject, public, begin, end), entropy)
+    new_root, old_root = parse_single_certificate(new), parse_single_certificate(old.certificate)
+    end = min(_to_instant(new_root.not_valid_after_utc), _to_instant(old_root.not_valid_after_utc))
+    begin = _to_instant(new_root.not_valid_before_utc)
+    public = new_root.public_key()
+    assert isinstance(public, ec.EllipticCurvePublicKey), "the new root CA must have an ECDSA key"
+    return _cross_sign(
+        old, _create_ca_certificate_builder(new_root.subject, public, begin, end), entropy
+    )
 
 
-def cross_sign_requested(old: Authority, request: bytes, now: Instant, entropy: Entropy) -> bytes:
-    """Cross-sign a new root of which only a signing request is available (`request_of`).
+def cross_sign_from_csr(old: Authority, request: bytes, now: Instant, entropy: Entropy) -> bytes:
+    """Cross-sign a new root from its signing request (see `build_cross_sign_request`).
 
     Raises:
         InvalidSpec: invalid request.
     """
-    public = requested_key(request)
+    public = extract_csr_public_key(request)
     name = x509.load_pem_x509_csr(request).subject
-    end = _instant(root_of(old.certificate).not_valid_after_utc)
-    return _cross_signed(old, _ca_builder(name, public, _minute(now) - BACKDATE, end), entropy)
+    end = _to_instant(parse_single_certificate(old.certificate).not_valid_after_utc)
+    return _cross_sign(
+        old,
+        _create_ca_certificate_builder(name, public, _round_to_minute(now) - BACKDATE, end),
+        entropy,
+    )
 
 
-def _cross_signed(old: Authority, builder: x509.CertificateBuilder, entropy: Entropy) -> bytes:
-    ours = root_of(old.certificate)
-    builder = builder.add_extension(_issuer_key(ours), critical=False)
-    signed = builder.issuer_name(ours.subject).serial_number(new_serial(entropy))
-    return _pem(signed.sign(loaded(old.key), SHA256, ecdsa_deterministic=True))
+def _cross_sign(old: Authority, builder: x509.CertificateBuilder, entropy: Entropy) -> bytes:
+    old_root = parse_single_certificate(old.certificate)
+    builder = builder.add_extension(_build_authority_key_id(old_root), critical=False)
+    signed = builder.issuer_name(old_root.subject).serial_number(new_serial(entropy))
+    return _encode_pem(signed.sign(load_private_key(old.key), SHA256, ecdsa_deterministic=True))
 
 
-def request_of(root: Authority) -> bytes:
-    """Create a request that asks an older root to cross-sign this one."""
-    return _request(root.key, root_of(root.certificate).subject)
+def build_cross_sign_request(root: Authority) -> bytes:
+    """Create the signing request with which the old root CA cross-signs this new root."""
+    return _build_csr(root.key, parse_single_certificate(root.certificate).subject)
 
 
-def new_request(key: bytes) -> bytes:
+def create_csr(key: bytes) -> bytes:
     """Create a signing request for this key (PKCS#10, PEM), without a name: the CA sets it."""
-    return _request(key, _name())
+    return _build_csr(key, _build_x509_name())
 
 
-def _request(key: bytes, name: x509.Name) -> bytes:
+def _build_csr(key: bytes, name: x509.Name) -> bytes:
     builder = x509.CertificateSigningRequestBuilder().subject_name(name)
-    request = builder.sign(loaded(key), SHA256, ecdsa_deterministic=True)
+    request = builder.sign(load_private_key(key), SHA256, ecdsa_deterministic=True)
     return request.public_bytes(serialization.Encoding.PEM)
 
 
 @lru_cache(maxsize=64)
-def requested_key(request: bytes) -> ec.EllipticCurvePublicKey:
+def extract_csr_public_key(request: bytes) -> ec.EllipticCurvePublicKey:
     """Return the public key of a signing request, after checking its signature.
 
     Raises:
@@ -154,10 +161,10 @@ def requested_key(request: bytes) -> ec.EllipticCurvePublicKey:
     try:
         parsed = x509.load_pem_x509_csr(request)
         public = parsed.public_key()
-        genuine = parsed.is_signature_valid
+        has_valid_signature = parsed.is_signature_valid
     except (ValueError, TypeError, UnsupportedAlgorithm, InvalidSignature):
         raise InvalidSpec("CSR Decode failed") from None
-    if not genuine:
+    if not has_valid_signature:
         raise InvalidSpec("CSR Decode failed: it is not signed with its key")
     if not isinstance(public, ec.EllipticCurvePublicKey) or public.curve.name != "secp256r1":
         raise InvalidSpec("CSR Decode failed: not an ECDSA key on P-256")
@@ -175,53 +182,57 @@ def issue(
 ) -> bytes:
     """Issue a node's certificate; returns it with its intermediates, in PEM.
 
-    A lifetime below `LEAST_NODE_LIFETIME` is replaced by the default.
+    A lifetime below `MIN_NODE_LIFETIME` is replaced by the default.
 
     Raises:
         InvalidSpec: invalid request.
     """
-    public = requested_key(request)
-    root = root_of(authority.certificate)
-    if lifetime < LEAST_NODE_LIFETIME:
+    public = extract_csr_public_key(request)
+    root = parse_single_certificate(authority.certificate)
+    if lifetime < MIN_NODE_LIFETIME:
         lifetime = NODE_LIFETIME
-    begin = _minute(now) - BACKDATE
-    end = min(begin + BACKDATE + lifetime, _instant(root.not_valid_after_utc))
+    begin = _round_to_minute(now) - BACKDATE
+    end = min(begin + BACKDATE + lifetime, _to_instant(root.not_valid_after_utc))
     unit = ROLE_UNITS[subject.role]
-    name = _name(
+    name = _build_x509_name(
         (NameOID.ORGANIZATION_NAME, subject.cluster_id),
         (NameOID.ORGANIZATIONAL_UNIT_NAME, unit),
         (NameOID.COMMON_NAME, subject.node_id),
     )
-    hosts = [unit, subject.node_id, *((CA_NAME,) if subject.role == MANAGER else ())]
+    hosts = [unit, subject.node_id]
+    if subject.role == MANAGER:
+        hosts.append(CA_NAME)
     builder = (
-        _dated(name, public, begin, end)
-        .add_extension(_usage(signs=False), critical=True)
-        .add_extension(_PURPOSES, critical=False)
+        _create_certificate_builder(name, public, begin, end)
+        .add_extension(_build_key_usage(is_ca=False), critical=True)
+        .add_extension(_EXTENDED_KEY_USAGE, critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
-        .add_extension(_issuer_key(root), critical=False)
+        .add_extension(_build_authority_key_id(root), critical=False)
         .add_extension(
             x509.SubjectAlternativeName([x509.DNSName(host) for host in hosts]), critical=False
         )
     )
     signed = builder.issuer_name(root.subject).serial_number(serial)
-    certificate = signed.sign(loaded(authority.key), SHA256, ecdsa_deterministic=True)
-    return _pem(certificate) + authority.intermediates
+    certificate = signed.sign(load_private_key(authority.key), SHA256, ecdsa_deterministic=True)
+    return _encode_pem(certificate) + authority.intermediates
 
 
 def key_id(certificate: bytes) -> bytes:
-    """Return the identifier of a root's key, which is in every certificate that it signed."""
-    return x509.SubjectKeyIdentifier.from_public_key(root_of(certificate).public_key()).digest
+    """Return a root's key identifier, which every certificate that the root signs refers to."""
+    return x509.SubjectKeyIdentifier.from_public_key(
+        parse_single_certificate(certificate).public_key()
+    ).digest
 
 
-def key_id_of(certificate: bytes) -> bytes:
-    """Return the identifier of a certificate's own key."""
+def get_subject_key_id(certificate: bytes) -> bytes:
+    """Return the subject key identifier of the first certificate in a chain."""
     return x509.SubjectKeyIdentifier.from_public_key(
         parse_chain(certificate)[0].public_key()
     ).digest
 
 
-def host_names_of(certificate: bytes) -> tuple[str, ...]:
+def list_host_names(certificate: bytes) -> tuple[str, ...]:
     """Return the names and addresses for which a server's certificate is valid."""
     return tuple(
         str(name.value).lower()
@@ -232,8 +243,10 @@ def host_names_of(certificate: bytes) -> tuple[str, ...]:
 
 
 @lru_cache(maxsize=16)
-def issuer_in(trust: bytes, key: bytes) -> tuple[bytes, bytes]:
-    """Return name and public key (DER) of the root whose key has this identifier, or empty bytes.
+def find_issuer(trust: bytes, key: bytes) -> tuple[bytes, bytes]:
+    """Return the DER subject and public key of the trusted root with this key id.
+
+    Both values are empty if there is no such root.
 
     Raises:
         InvalidSpec: `trust` doesn't contain certificates.
@@ -248,13 +261,13 @@ def issuer_in(trust: bytes, key: bytes) -> tuple[bytes, bytes]:
     return b"", b""
 
 
-def is_for(chain: bytes, key: bytes) -> bool:
-    """True if a chain's first certificate is for this key."""
-    return parse_chain(chain)[0].public_key() == loaded(key).public_key()
+def matches_private_key(chain: bytes, key: bytes) -> bool:
+    """Return True if a chain's leaf certificate matches this private key."""
+    return parse_chain(chain)[0].public_key() == load_private_key(key).public_key()
 
 
-def has_leaf(chain: bytes, certificate: bytes | None) -> bool:
-    """True if a chain's first certificate is this one (DER)."""
+def has_leaf_certificate(chain: bytes, certificate: bytes | None) -> bool:
+    """Return True if a chain's leaf certificate equals this DER-encoded certificate."""
     try:
         first = parse_chain(chain)[0]
     except InvalidSpec:
@@ -262,41 +275,41 @@ def has_leaf(chain: bytes, certificate: bytes | None) -> bool:
     return first.public_bytes(serialization.Encoding.DER) == certificate
 
 
-def normalized(chain: bytes) -> bytes:
-    """Return the certificates in our own PEM formatting, so that their bytes can be compared.
+def normalize_pem_chain(chain: bytes) -> bytes:
+    """Re-encode a certificate chain as canonical PEM, so that chains can be compared bytewise.
 
     Raises:
         InvalidSpec: not certificates.
     """
-    return b"".join(_pem(certificate) for certificate in parse_chain(chain))
+    return b"".join(_encode_pem(certificate) for certificate in parse_chain(chain))
 
 
-def is_root(certificate: bytes) -> bool:
+def is_root_certificate(certificate: bytes) -> bool:
     """True if a certificate belongs to a CA and is self-signed."""
-    root = root_of(certificate)
+    root = parse_single_certificate(certificate)
     try:
-        signs = root.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+        is_ca = root.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
         root.verify_directly_issued_by(root)
     except (ValueError, TypeError, x509.ExtensionNotFound, InvalidSignature, UnsupportedAlgorithm):
         return False
-    return signs
+    return is_ca
 
 
-def digest_of(root: bytes) -> str:
+def compute_root_digest(root: bytes) -> str:
     """Return a root's digest as in join tokens: `sha256:` and 64 hexadecimal digits."""
     return f"sha256:{sha256(root).hexdigest()}"
 
 
-def root_of(certificate: bytes) -> x509.Certificate:
+def parse_single_certificate(certificate: bytes) -> x509.Certificate:
     """Parse exactly one certificate.
 
     Raises:
         InvalidSpec: not a certificate, or more than one.
     """
-    found = parse_chain(certificate)
-    if len(found) != 1:
+    certificates = parse_chain(certificate)
+    if len(certificates) != 1:
         raise InvalidSpec("expected one certificate")
-    return found[0]
+    return certificates[0]
 
 
 @lru_cache(maxsize=64)
@@ -316,9 +329,9 @@ def parse_chain(chain: bytes) -> tuple[x509.Certificate, ...]:
         raise InvalidSpec("not a certificate") from None
 
 
-# ── parts ────────────────────────────────────────────────────────────────────────────────────────
+# ── helpers ──────────────────────────────────────────────────────────────────────────────────────
 
-_PURPOSES = x509.ExtendedKeyUsage(
+_EXTENDED_KEY_USAGE = x509.ExtendedKeyUsage(
     [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
 )
 
@@ -327,7 +340,7 @@ _PRINTABLE = frozenset(ascii_letters + digits + " '()+,-./:=?")
 """The characters allowed in a PrintableString. Source: ITU-T X.680, 41.4."""
 
 
-def _name(*parts: tuple[x509.ObjectIdentifier, str]) -> x509.Name:
+def _build_x509_name(*parts: tuple[x509.ObjectIdentifier, str]) -> x509.Name:
     """Encode a name like Go's crypto/x509: as PrintableString if possible, else as UTF-8."""
     return x509.Name(
         [
@@ -342,12 +355,12 @@ def _name(*parts: tuple[x509.ObjectIdentifier, str]) -> x509.Name:
 
 
 @cache
-def _usage(*, signs: bool) -> x509.KeyUsage:
+def _build_key_usage(*, is_ca: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
-        digital_signature=not signs,
-        key_encipherment=not signs,
-        key_cert_sign=signs,
-        crl_sign=signs,
+        digital_signature=not is_ca,
+        key_encipherment=not is_ca,
+        key_cert_sign=is_ca,
+        crl_sign=is_ca,
         content_commitment=False,
         data_encipherment=False,
         key_agreement=False,
@@ -356,51 +369,53 @@ def _usage(*, signs: bool) -> x509.KeyUsage:
     )
 
 
-def _dated(
-    name: x509.Name, public: ec.EllipticCurvePublicKey, begin: Instant, end: Instant
+def _create_certificate_builder(
+    name: x509.Name, public_key: ec.EllipticCurvePublicKey, not_before: Instant, not_after: Instant
 ) -> x509.CertificateBuilder:
-    builder = x509.CertificateBuilder().subject_name(name).public_key(public)
-    return builder.not_valid_before(_date(begin)).not_valid_after(_date(end))
+    builder = x509.CertificateBuilder().subject_name(name).public_key(public_key)
+    return builder.not_valid_before(_to_datetime(not_before)).not_valid_after(
+        _to_datetime(not_after)
+    )
 
 
-def _ca_builder(
-    name: x509.Name, public: ec.EllipticCurvePublicKey, begin: Instant, end: Instant
+def _create_ca_certificate_builder(
+    name: x509.Name, public_key: ec.EllipticCurvePublicKey, not_before: Instant, not_after: Instant
 ) -> x509.CertificateBuilder:
     return (
-        _dated(name, public, begin, end)
-        .add_extension(_usage(signs=True), critical=True)
+        _create_certificate_builder(name, public_key, not_before, not_after)
+        .add_extension(_build_key_usage(is_ca=True), critical=True)
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
     )
 
 
 @lru_cache(maxsize=16)
-def _issuer_key(root: x509.Certificate) -> x509.AuthorityKeyIdentifier:
+def _build_authority_key_id(root: x509.Certificate) -> x509.AuthorityKeyIdentifier:
     public = root.public_key()
-    assert isinstance(public, ec.EllipticCurvePublicKey), "roots have keys of this kind"
+    assert isinstance(public, ec.EllipticCurvePublicKey), "a root CA must have an ECDSA key"
     return x509.AuthorityKeyIdentifier.from_issuer_public_key(public)
 
 
 def new_serial(entropy: Entropy) -> int:
-    """Draw a certificate's serial number."""
-    drawn = bytearray(entropy.bytes(_SERIAL_BYTES))
-    drawn[0] &= 0x7F
-    drawn[-1] |= 1  # Serial numbers must be positive.
-    return int.from_bytes(drawn, "big")
+    """Generate a random certificate serial number."""
+    serial = bytearray(entropy.bytes(_SERIAL_BYTES))
+    serial[0] &= 0x7F  # With the sign bit set, the DER encoding would exceed 20 bytes.
+    serial[-1] |= 1  # Serial numbers must not be zero.
+    return int.from_bytes(serial, "big")
 
 
-def _pem(certificate: x509.Certificate) -> bytes:
+def _encode_pem(certificate: x509.Certificate) -> bytes:
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
-def _minute(now: Instant) -> Instant:
+def _round_to_minute(now: Instant) -> Instant:
     """Round to the minute, as cfssl does."""
     return (now + MINUTE // 2) // MINUTE * MINUTE
 
 
-def _date(instant: Instant) -> datetime:
+def _to_datetime(instant: Instant) -> datetime:
     return datetime.fromtimestamp(instant // SECOND, UTC)
 
 
-def _instant(date: datetime) -> Instant:
+def _to_instant(date: datetime) -> Instant:
     return int(date.timestamp()) * SECOND

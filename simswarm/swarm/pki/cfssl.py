@@ -1,13 +1,13 @@
-"""The JSON protocol of external CAs (CFSSL): build signing requests, parse the answers.
+"""The JSON protocol of external CAs (CFSSL): build signing requests, parse the responses.
 
-    node_request ──┐                                ┌──> parse_answer: the certificate
-    root_request ──┴──> POST …/api/v1/cfssl/sign ───┴──> refused, or an unreadable answer
+    build_node_sign_request ─┐                             ┌─> parse_sign_response: the certificate
+    build_root_sign_request ─┴─> POST …/api/v1/cfssl/sign ─┴─> refused, or a malformed response
 
-Answers are untrusted: whatever their bytes, parsing raises only the two errors below.
+Responses are untrusted: for any input, parsing raises only `Unavailable` or `InvalidSpec`.
 
 Source: cloudflare/cfssl signer/signer.go (SignRequest), api/api.go (Response); swarmkit
 ca/certificates.go (PrepareCSR), ca/external.go (CrossSignRootCA, makeExternalSignRequest).
-Not here: when to ask which CA (`manager/ca/external_ca.py`).
+`manager/ca/external_ca.py` chooses the CA and sends the requests.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from simswarm.swarm.pki.certificates import (
     ROLE_UNITS,
     Authority,
     Subject,
-    normalized,
-    request_of,
+    build_cross_sign_request,
+    normalize_pem_chain,
 )
 
 CROSS_SIGN = "CA"
@@ -36,7 +36,7 @@ HTTPS_PORT = 443
 
 
 class Part(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Organization and unit in a subject's name."""
+    """The organization and organizational unit of a certificate subject."""
 
     unit: str = msgspec.field(name="OU", default="")
     organization: str = msgspec.field(name="O", default="")
@@ -57,7 +57,7 @@ class Extension(msgspec.Struct, frozen=True):
     value: str
 
 
-SIGNS_OTHERS = Extension("2.5.29.19", True, "30030101ff")
+CA_BASIC_CONSTRAINTS = Extension("2.5.29.19", True, "30030101ff")
 """Basic constraints of a CA. CFSSL ignores them in the PKCS#10 request itself."""
 
 
@@ -71,62 +71,64 @@ class SignRequest(msgspec.Struct, frozen=True, omit_defaults=True):
     extensions: tuple[Extension, ...] = ()
 
 
-class Signed(msgspec.Struct, frozen=True):
-    """The result of a successful request."""
+class SignResult(msgspec.Struct, frozen=True):
+    """The result of a successful CFSSL signing request."""
 
     certificate: str
 
 
 class CAError(msgspec.Struct, frozen=True):
-    """An error of the CA."""
+    """An error entry in a CFSSL response."""
 
     code: int = 0
     message: str = ""
 
 
-class Answer(msgspec.Struct, frozen=True):
-    """The body of an answer."""
+class SignResponse(msgspec.Struct, frozen=True):
+    """The body of a CFSSL signing response."""
 
     success: bool = False
-    result: Signed | None = None
+    result: SignResult | None = None
     errors: tuple[CAError, ...] | None = None
 
 
 _encode = msgspec.json.Encoder().encode
-_read = msgspec.json.Decoder(Answer).decode
+_decode_response = msgspec.json.Decoder(SignResponse).decode
 
 
-def node_request(request: bytes, subject: Subject) -> bytes:
+def build_node_sign_request(request: bytes, subject: Subject) -> bytes:
     """Build the request for a node's certificate."""
     unit = ROLE_UNITS[subject.role]
-    hosts = (unit, subject.node_id, *((CA_NAME,) if subject.role == MANAGER else ()))
+    hosts: tuple[str, ...] = (unit, subject.node_id)
+    if subject.role == MANAGER:
+        hosts += (CA_NAME,)
     name = Name(subject.node_id, (Part(unit, subject.cluster_id),))
     return _encode(SignRequest(request.decode(errors="replace"), name, hosts))
 
 
-def root_request(root: Authority) -> bytes:
+def build_root_sign_request(root: Authority) -> bytes:
     """Build the request to cross-sign a new root."""
-    request = request_of(root).decode()
-    return _encode(SignRequest(request, Name(CA_NAME), (), CROSS_SIGN, (SIGNS_OTHERS,)))
+    request = build_cross_sign_request(root).decode()
+    return _encode(SignRequest(request, Name(CA_NAME), (), CROSS_SIGN, (CA_BASIC_CONSTRAINTS,)))
 
 
-def parse_answer(status: int, answer: bytes) -> bytes:
-    """Return the certificate in an answer, in PEM.
+def parse_sign_response(status: int, body: bytes) -> bytes:
+    """Return the PEM certificate in a signing response.
 
     Raises:
-        Unavailable: not a CFSSL answer; a retry may help.
-        InvalidSpec: the CA refused, or sent something other than a certificate.
+        Unavailable: The status or body isn't that of a CFSSL response; a retry may help.
+        InvalidSpec: The CA refused, or sent something other than a certificate.
     """
     if status != HTTP_OK:
         raise Unavailable(f"unexpected status code in CSR response: {status}")
     try:
-        response = _read(answer)
+        response = _decode_response(body)
     except msgspec.ValidationError as error:
         raise InvalidSpec(f"invalid result: {error}") from None
     except (msgspec.DecodeError, ValueError, RecursionError):
         raise Unavailable("unable to parse JSON response") from None
     if response.success and response.result is not None:
-        return normalized(response.result.certificate.encode(errors="replace"))
+        return normalize_pem_chain(response.result.certificate.encode(errors="replace"))
     if response.errors:
         errors = "; ".join(f"{error.message} ({error.code})" for error in response.errors)
         raise InvalidSpec(f"response errors: {errors}")

@@ -1,7 +1,7 @@
-"""The keys that encrypt one manager's disk: a data key, and perhaps an unlock key for it.
+"""The keys that encrypt one manager's disk: a data key, and an optional unlock key.
 
     unlock key (KEK) ──encrypts──> data key (DEK) ──encrypts──> all records
-    kept by an operator            in the file `keys`; in clear if there is no unlock key
+    kept by an operator            in the file `keys`; unencrypted if there is no unlock key
 
 Rotating the data key takes three steps: the file `keys` gets a *pending* key beside the current
 one; everything is encrypted again with it; it becomes the current key. Rotating the unlock key
@@ -11,12 +11,11 @@ the steps.
 Invariants:
     I1. A locked key file can't be opened if any of its fields was changed.
     I2. An older unlock key never replaces a newer one; one version never stands for two keys.
-    I3. A data key that was on the disk in clear is soon replaced after the swarm is locked: the
+    I3. A data key that was stored unencrypted is soon replaced after the swarm is locked: the
         first unlock key starts a rotation of the data key.
 
 Source: swarmkit manager/deks.go (MaybeUpdateKEK, RaftDEKData), manager/encryption/encryption.go
 (HumanReadableKey). There the keys are headers of the TLS key's PEM file.
-Not here: when keys are rotated; certificates.
 """
 
 from __future__ import annotations
@@ -38,11 +37,14 @@ from simswarm.swarm.pki.encryption import (
 
 FORMAT = 1
 HUMAN_PREFIX = "SWMKEY-1-"
-"""Source: swarmkit manager/encryption/encryption.go."""
+"""The prefix of an unlock key in its human-readable form.
+
+Source: swarmkit manager/encryption/encryption.go.
+"""
 
 
 class WrongKey(StorageCorrupt):
-    """The data key is locked, and the unlock key is missing or wrong."""
+    """Raised if the data key is encrypted, and the unlock key is missing or wrong."""
 
 
 class DataKeys(Value, frozen=True):
@@ -50,12 +52,12 @@ class DataKeys(Value, frozen=True):
 
     current: bytes
     pending: bytes = b""
-    """The new data key, while everything is encrypted again with it."""
+    """The new data key during a rotation, while the records are re-encrypted."""
     unlock: bytes = b""
     unlock_version: int = 0
     """The version of the cluster object that set the unlock key."""
-    again: bool = False
-    """The pending key was on the disk in clear as well: another rotation must follow."""
+    needs_rotation: bool = False
+    """True if the pending key was also stored unencrypted, so another rotation must follow."""
 
     @property
     def readable(self) -> tuple[bytes, ...]:
@@ -70,26 +72,26 @@ class KeyFile(Value, frozen=True):
     unlock_version: int
     current: MaybeEncryptedRecord
     pending: MaybeEncryptedRecord | None
-    again: bool = False
+    needs_rotation: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(KeyFile)
 
 
 def new_data_keys(entropy: Entropy, unlock: bytes = b"") -> DataKeys:
-    """Create the keys of a new disk."""
+    """Generate the encryption keys for a new manager's on-disk state."""
     return DataKeys(entropy.bytes(KEY_BYTES), unlock=unlock)
 
 
-def with_pending(keys: DataKeys, entropy: Entropy) -> DataKeys:
-    """Start to rotate the data key; does nothing if a rotation is under way."""
+def begin_key_rotation(keys: DataKeys, entropy: Entropy) -> DataKeys:
+    """Return the keys with a new pending data key, unless a rotation is already in progress."""
     if keys.pending:
         return keys
-    return replace(keys, pending=entropy.bytes(KEY_BYTES), again=False)
+    return replace(keys, pending=entropy.bytes(KEY_BYTES), needs_rotation=False)
 
 
-def promoted(keys: DataKeys) -> DataKeys:
-    """Finish a rotation: everything is encrypted with the pending key, so drop the old one."""
+def finish_key_rotation(keys: DataKeys) -> DataKeys:
+    """Make the pending data key the current key, once all records have been re-encrypted."""
     assert keys.pending
     return replace(keys, current=keys.pending, pending=b"")
 
@@ -97,8 +99,8 @@ def promoted(keys: DataKeys) -> DataKeys:
 def with_unlock_key(keys: DataKeys, unlock: bytes, version: int, entropy: Entropy) -> DataKeys:
     """Set a new unlock key; an empty one turns the lock off.
 
-    Locking an unlocked disk also starts to rotate the data key, because it was on the disk in
-    clear. If a rotation is already under way, its new key was too, and another one must follow.
+    Locking an unlocked disk also starts to rotate the data key, because that key was stored
+    unencrypted. If a rotation is in progress, so was its new key, and another rotation must follow.
 
     Raises:
         FailedPrecondition: another key with the same version.
@@ -110,13 +112,13 @@ def with_unlock_key(keys: DataKeys, unlock: bytes, version: int, entropy: Entrop
     changed = replace(keys, unlock=unlock, unlock_version=version)
     if keys.unlock:
         return changed
-    return with_pending(replace(changed, again=bool(keys.pending)), entropy)
+    return begin_key_rotation(replace(changed, needs_rotation=bool(keys.pending)), entropy)
 
 
 def encode_keys(keys: DataKeys, entropy: Entropy) -> bytes:
     """Encode the record of the file `keys`. Each write needs a fresh `entropy`, for nonces."""
     encrypter = KeyEncrypter((keys.unlock,), entropy) if keys.unlock else None
-    version, flags = keys.unlock_version, _flags(bool(keys.pending), keys.again)
+    version, flags = keys.unlock_version, _pack_flags(bool(keys.pending), keys.needs_rotation)
     parts: list[MaybeEncryptedRecord | None] = []
     for role, key in enumerate((keys.current, keys.pending)):
         if not key:
@@ -124,10 +126,10 @@ def encode_keys(keys: DataKeys, entropy: Entropy) -> bytes:
         elif encrypter is None:
             parts.append(MaybeEncryptedRecord(Algorithm.NONE, b"", key))
         else:
-            parts.append(encrypter.encrypt_part(key, _context(role, version, flags)))
+            parts.append(encrypter.encrypt_part(key, _build_associated_data(role, version, flags)))
     current, pending = parts
     assert current is not None
-    return msgspec.msgpack.encode(KeyFile(FORMAT, version, current, pending, keys.again))
+    return msgspec.msgpack.encode(KeyFile(FORMAT, version, current, pending, keys.needs_rotation))
 
 
 def decode_keys(record: bytes, unlock: bytes) -> DataKeys:
@@ -143,14 +145,16 @@ def decode_keys(record: bytes, unlock: bytes) -> DataKeys:
         raise StorageCorrupt(f"keys: not a key file: {error}") from None
     if file.format != FORMAT:
         raise StorageCorrupt(f"keys: unknown format version {file.format}")
-    opened: list[bytes] = []
+    data_keys: list[bytes] = []
     for role, part in enumerate((file.current, file.pending)):
-        opened.append(b"" if part is None else _open(part, role, file, unlock))
-    used = unlock if file.current.algorithm is not Algorithm.NONE else b""
-    return DataKeys(opened[0], opened[1], used, file.unlock_version, file.again)
+        data_keys.append(b"" if part is None else _decrypt_key(part, role, file, unlock))
+    unlock_key = unlock if file.current.algorithm is not Algorithm.NONE else b""
+    return DataKeys(
+        data_keys[0], data_keys[1], unlock_key, file.unlock_version, file.needs_rotation
+    )
 
 
-def _open(part: MaybeEncryptedRecord, role: int, file: KeyFile, unlock: bytes) -> bytes:
+def _decrypt_key(part: MaybeEncryptedRecord, role: int, file: KeyFile, unlock: bytes) -> bytes:
     if part.algorithm is not file.current.algorithm:
         raise StorageCorrupt("keys: one key is locked and the other is not")
     if part.algorithm is Algorithm.NONE:
@@ -158,8 +162,8 @@ def _open(part: MaybeEncryptedRecord, role: int, file: KeyFile, unlock: bytes) -
     elif not unlock:
         raise WrongKey("keys: this manager is locked: its data key needs the unlock key")
     else:
-        flags = _flags(file.pending is not None, file.again)
-        context = _context(role, file.unlock_version, flags)
+        flags = _pack_flags(file.pending is not None, file.needs_rotation)
+        context = _build_associated_data(role, file.unlock_version, flags)
         try:
             key = decrypt_record(part, context, (unlock,))
         except StorageCorrupt:
@@ -171,20 +175,20 @@ def _open(part: MaybeEncryptedRecord, role: int, file: KeyFile, unlock: bytes) -
     return key
 
 
-def _flags(pending: bool, again: bool) -> int:
-    return pending + 2 * again
+def _pack_flags(pending: bool, needs_rotation: bool) -> int:
+    return int(pending) | int(needs_rotation) << 1
 
 
-def _context(role: int, version: int, flags: int) -> bytes:
+def _build_associated_data(role: int, version: int, flags: int) -> bytes:
     return b"keys/%d/%d/%d/%d" % (FORMAT, role, version, flags)
 
 
-def human_key(unlock: bytes) -> str:
-    """Return an unlock key in the form `SWMKEY-1-…`."""
+def format_unlock_key(unlock: bytes) -> str:
+    """Format an unlock key in its human-readable form, `SWMKEY-1-…`."""
     return HUMAN_PREFIX + b64encode(unlock).decode().rstrip("=")
 
 
-def parse_key(text: str) -> bytes:
+def parse_unlock_key(text: str) -> bytes:
     """Parse an unlock key that a user entered.
 
     Raises:

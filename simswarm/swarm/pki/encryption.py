@@ -15,7 +15,7 @@ Invariants:
 Source: RFC 8439. Swarm's record has the same structure (swarmkit api MaybeEncryptedRecord) but
 another cipher: XSalsa20-Poly1305 with a random nonce of 24 bytes (manager/encryption/nacl.go), or
 Fernet.
-Not here: the management of keys (`datakeys.py`), the content of records.
+Key management is implemented in `datakeys.py`.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ from simswarm.swarm.base.values import Value
 KEY_BYTES = 32
 NONCE_BYTES = 12
 _PREFIX_BYTES = 8
-_COUNTS = 1 << 32
-_COUNTER = Struct("<I").pack
+_COUNTER_LIMIT = 1 << 32
+_pack_counter = Struct("<I").pack
 
 
 class Algorithm(IntEnum):
@@ -60,7 +60,7 @@ _decode = msgspec.msgpack.Decoder(MaybeEncryptedRecord).decode
 
 
 @lru_cache(maxsize=64)
-def _cipher(key: bytes) -> ChaCha20Poly1305:
+def _get_cipher(key: bytes) -> ChaCha20Poly1305:
     return ChaCha20Poly1305(key)
 
 
@@ -77,16 +77,16 @@ def parse_record(record: bytes) -> MaybeEncryptedRecord:
 
 
 def decrypt_record(record: MaybeEncryptedRecord, context: bytes, keys: tuple[bytes, ...]) -> bytes:
-    """Decrypt an encrypted record with the matching one of these keys.
+    """Decrypt a record, trying each key in turn. `context` is the AEAD associated data.
 
     Raises:
-        StorageCorrupt: encrypted with another key or for another context, or damaged.
+        StorageCorrupt: The record is damaged, or was encrypted with another key or context.
     """
     if record.algorithm is not Algorithm.CHACHA20_POLY1305 or len(record.nonce) != NONCE_BYTES:
         raise StorageCorrupt("a record that is not encrypted is among encrypted ones")
     for key in reversed(keys):
         try:
-            return _cipher(key).decrypt(record.nonce, record.data, context)
+            return _get_cipher(key).decrypt(record.nonce, record.data, context)
         except InvalidTag:
             continue
     raise StorageCorrupt("a record does not decrypt: another key, or damage")
@@ -96,7 +96,7 @@ class KeyEncrypter:
     """Encrypts with the last of its keys and decrypts with any of them."""
 
     def __init__(self, keys: tuple[bytes, ...], entropy: Entropy) -> None:
-        """Create an encrypter; only one may use this `entropy`."""
+        """Create an encrypter. `entropy` must not be shared, or nonces may repeat."""
         assert keys
         assert all(len(key) == KEY_BYTES for key in keys)
         self.keys = keys
@@ -109,16 +109,16 @@ class KeyEncrypter:
         return _encode(self.encrypt_part(plain, context))
 
     def encrypt_part(self, plain: bytes, context: bytes) -> MaybeEncryptedRecord:
-        """Encrypt a record that becomes a part of another value."""
-        if self._count == _COUNTS:
+        """Encrypt data, and return the record unserialized, to be embedded in another structure."""
+        if self._count == _COUNTER_LIMIT:
             self._prefix = self._entropy.bytes(_PREFIX_BYTES)
             self._count = 0
-        nonce = self._prefix + _COUNTER(self._count)
+        nonce = self._prefix + _pack_counter(self._count)
         self._count += 1
         return MaybeEncryptedRecord(
             Algorithm.CHACHA20_POLY1305,
             nonce,
-            _cipher(self.keys[-1]).encrypt(nonce, plain, context),
+            _get_cipher(self.keys[-1]).encrypt(nonce, plain, context),
         )
 
     def decrypt(self, encrypted: bytes, context: bytes) -> bytes:
@@ -130,15 +130,15 @@ class KeyEncrypter:
         return decrypt_record(parse_record(encrypted), context, self.keys)
 
 
-class Plain:
-    """Uses the same format, but encrypts nothing."""
+class PlaintextEncrypter:
+    """A no-op encrypter, which writes the same record format without encrypting the data."""
 
     def encrypt(self, plain: bytes, context: bytes) -> bytes:
         """Encode a record for the disk without encrypting it."""
         return _encode(MaybeEncryptedRecord(Algorithm.NONE, b"", plain))
 
     def decrypt(self, encrypted: bytes, context: bytes) -> bytes:
-        """Return the record.
+        """Return the data of an unencrypted record.
 
         Raises:
             StorageCorrupt: it is encrypted, or not a record.
@@ -149,5 +149,5 @@ class Plain:
         return record.data
 
 
-Encrypter = KeyEncrypter | Plain
-PLAIN = Plain()
+Encrypter = KeyEncrypter | PlaintextEncrypter
+PLAIN = PlaintextEncrypter()

@@ -1,6 +1,6 @@
 """Private keys of certificates: ECDSA on P-256, with reproducible keys and signatures.
 
-A key is stored as its secret number, 32 bytes, which is cheap to generate, store and encrypt. The
+A key is stored as its 32-byte private scalar, which is cheap to generate, store and encrypt. The
 cryptography library's key object is derived on first use.
 
 Invariants:
@@ -8,7 +8,7 @@ Invariants:
         6979): there is no other source of randomness.
 
 Source: swarmkit ca/certificates.go (GenerateNewCSR: ECDSA, 256 bits); FIPS 186-5, A.2.1.
-Not here: certificates (`certificates.py`), keys that encrypt records (`datakeys.py`).
+Certificates are created in `certificates.py`, and the keys that encrypt records in `datakeys.py`.
 """
 
 from __future__ import annotations
@@ -27,28 +27,28 @@ SHA256 = hashes.SHA256()
 
 
 def new_private_key(entropy: Entropy) -> bytes:
-    """Generate a key."""
+    """Generate an ECDSA P-256 private key, as a 32-byte scalar."""
     return entropy.integer(1, _ORDER - 1).to_bytes(PRIVATE_KEY_BYTES, "big")
 
 
 @lru_cache(maxsize=256)
-def loaded(key: bytes) -> ec.EllipticCurvePrivateKey:
+def load_private_key(key: bytes) -> ec.EllipticCurvePrivateKey:
     """Return the cryptography library's object for a key."""
     return ec.derive_private_key(int.from_bytes(key, "big"), ec.SECP256R1())
 
 
-def key_pem(key: bytes) -> bytes:
+def encode_key_pem(key: bytes) -> bytes:
     """Return an unencrypted key in PEM, for TLS libraries."""
-    return loaded(key).private_bytes(
+    return load_private_key(key).private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,
         serialization.NoEncryption(),
     )
 
 
-def encrypted_key_pem(key: bytes, password: bytes) -> bytes:
+def encode_encrypted_key_pem(key: bytes, password: bytes) -> bytes:
     """Return a key in PEM, encrypted with a password (PKCS#8)."""
-    return loaded(key).private_bytes(
+    return load_private_key(key).private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,
         serialization.BestAvailableEncryption(password),

@@ -1,4 +1,4 @@
-"""Join tokens: they let a node join, and let it check that it joins the right swarm.
+"""Join tokens, which authorize a node to join a swarm and let it verify that swarm's root CA.
 
     SWMTKN-1-<root digest, 50 digits of base 36>-<secret, 25>
     SWMTKN-2-<0|1: FIPS>-<root digest>-<secret>
@@ -9,7 +9,7 @@ Invariants:
     I1. parse(token.text) == token.
 
 Source: swarmkit ca/config.go (ParseJoinToken, GenerateJoinToken), 20.10.
-Not here: which tokens a swarm accepts, and for which role.
+The CA server in `manager/ca/` checks tokens and derives the node's role from them.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ _FINGERPRINT_DIGITS = 6
 
 
 def without_secrets(text: str) -> str:
-    """Replace the tokens and keys in a text by fingerprints."""
-    return _SECRETS.sub(_fingerprint, text) if "SWM" in text else text
+    """Redact the join tokens and unlock keys in a string, replacing them with fingerprints."""
+    return _SECRETS.sub(_replace_with_fingerprint, text) if "SWM" in text else text
 
 
-def _fingerprint(found: re.Match[str]) -> str:
-    digest = sha256(found[0].encode()).hexdigest()
-    return f"{found[1]}:{digest[:_FINGERPRINT_DIGITS]}"
+def _replace_with_fingerprint(match: re.Match[str]) -> str:
+    digest = sha256(match[0].encode()).hexdigest()
+    return f"{match[1]}:{digest[:_FINGERPRINT_DIGITS]}"
 
 
 DIGEST_DIGITS = 50
@@ -41,7 +41,7 @@ SECRET_BYTES = 16
 _HEX_DIGITS = 64
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _NUMBER = re.compile(r"\+?([0-9A-Za-z]*)")
-"""The digits that Swarm reads as a base-36 number; it ignores what follows them."""
+"""Matches the leading base-36 digits of a token field; Swarm ignores the rest."""
 INVALID = "invalid join token"
 BAD_LENGTH = "invalid checksum digest length"
 
@@ -57,15 +57,15 @@ class JoinToken(Value, frozen=True):
 
     @property
     def text(self) -> str:
-        """The token as users see it."""
-        digest = base36(int(self.root_digest.removeprefix("sha256:"), 16), DIGEST_DIGITS)
+        """The join token as a string, in the form `SWMTKN-…`."""
+        digest = format_base36(int(self.root_digest.removeprefix("sha256:"), 16), DIGEST_DIGITS)
         version = f"2-{int(self.fips)}" if self.version == 2 else "1"
         return f"SWMTKN-{version}-{digest}-{self.secret}"
 
 
 def new_token(root_digest: str, entropy: Entropy, *, fips: bool = False) -> JoinToken:
     """Create a token with a new secret. A FIPS swarm's tokens have version 2."""
-    secret = base36(int.from_bytes(entropy.bytes(SECRET_BYTES), "big"), SECRET_DIGITS)
+    secret = format_base36(int.from_bytes(entropy.bytes(SECRET_BYTES), "big"), SECRET_DIGITS)
     return JoinToken(2 if fips else 1, root_digest, secret, fips)
 
 
@@ -93,10 +93,10 @@ def parse_token(text: str) -> JoinToken:
     return JoinToken(version, f"sha256:{hexadecimal}", secret, fips)
 
 
-def base36(number: int, digits: int) -> str:
+def format_base36(number: int, digits: int) -> str:
     """Write a number in base 36 with at least this many digits."""
-    found: list[str] = []
+    characters: list[str] = []
     while number:
         number, digit = divmod(number, len(_DIGITS))
-        found.append(_DIGITS[digit])
-    return "".join(reversed(found)).rjust(digits, "0")
+        characters.append(_DIGITS[digit])
+    return "".join(reversed(characters)).rjust(digits, "0")

@@ -1,4 +1,4 @@
-"""Verify certificates and derive identities from them. There is no other source of identities.
+"""Verify certificate chains and derive node identities, which come only from certificates.
 
     node's certificate ──signed by──> [intermediate ──signed by──>] a root that we trust
         └── CN node id, OU role, O cluster; valid now
@@ -8,11 +8,11 @@ The simulated and the live network both use this module, with the same bytes.
 Invariants:
     I1. `verify` returns what a trusted root certifies at this time, or raises; the result depends
         only on its arguments.
-    I2. Whatever the bytes, it raises nothing but `Untrusted`.
+    I2. For any input, `verify` raises no exception other than `Untrusted`.
 
 Source: swarmkit ca/certificates.go (ValidateCertChain), ca/transport.go; RFC 5280, section 6, as
 far as a swarm's chains need it.
-Not here: the permissions of an identity (`wire/access.py`), removed nodes (`manager/ca/`).
+Authorization is implemented in `wire/access.py`, and removed nodes are handled in `manager/ca/`.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.certificates import ROLE_UNITS, Subject, parse_chain
 
 MAX_CHAIN = 3
-"""A node's certificate and at most two intermediates, without the root."""
+"""The maximum chain length: a node's certificate and two intermediates, without the root."""
 _ROLES = {unit: role for role, unit in ROLE_UNITS.items()}
 
 
 class Untrusted(PermissionDenied):
-    """The certificates don't prove an identity in this swarm."""
+    """Raised if a certificate chain doesn't prove an identity in this swarm."""
 
 
 class VerifiedSubject(Value, frozen=True):
-    """A verified subject, and the time for which it is valid."""
+    """The subject of a verified certificate chain, with the chain's validity period."""
 
     subject: Subject
     not_before: Instant
@@ -59,7 +59,7 @@ def verify(chain: bytes, trust: bytes, now: Instant) -> VerifiedSubject:
     Raises:
         Untrusted: damaged, in the wrong order, expired, or signed by another root.
     """
-    verified = _anchored(chain, trust)
+    verified = _verify_chain(chain, trust)
     if isinstance(verified, str):
         raise Untrusted(verified)
     if now < verified.not_before:
@@ -70,10 +70,10 @@ def verify(chain: bytes, trust: bytes, now: Instant) -> VerifiedSubject:
 
 
 class VerifiedPeer(Value, frozen=True):
-    """A peer's identity, with the certificates that it follows from."""
+    """A peer's identity, with the certificate chain and roots from which it was derived."""
 
     chain: bytes | None
-    """None: the peer must be verified again at its next frame."""
+    """The peer's chain, or None if the peer must be verified again on its next frame."""
     trust: bytes
     identity: Identity
 
@@ -84,28 +84,28 @@ NOT_VERIFIED = VerifiedPeer(None, b"", Identity(""))
 def verify_peer(name: str, chain: bytes, trust: bytes, now: Instant) -> VerifiedPeer:
     """Identify the peer of a connection.
 
-    The identity has only the name if the certificates prove nothing. As in TLS, a peer that was
-    accepted stays accepted on this connection, whatever the clock shows later.
+    The identity has only the name if verification fails. As in TLS, a peer that was accepted
+    stays accepted on this connection, even if its certificate expires later.
     """
-    verified = _anchored(chain, trust) if chain and trust else "no certificates"
+    verified = _verify_chain(chain, trust) if chain and trust else "no certificates"
     if isinstance(verified, str):
         return VerifiedPeer(chain, trust, Identity(name))
     if not verified.not_before <= now <= verified.not_after:
         return VerifiedPeer(None, trust, Identity(name))
-    return VerifiedPeer(chain, trust, _named(name, verified))
+    return VerifiedPeer(chain, trust, _get_cached_identity(name, verified))
 
 
 def identify(name: str, chain: bytes, trust: bytes, now: Instant) -> Identity:
-    """Return a peer's identity; only its name if the certificates prove nothing."""
+    """Return a peer's identity, which contains only its name if verification fails."""
     return verify_peer(name, chain, trust, now).identity
 
 
 @lru_cache(maxsize=8192)
-def _named(name: str, verified: VerifiedSubject) -> Identity:
+def _get_cached_identity(name: str, verified: VerifiedSubject) -> Identity:
     return verified.identity(name)
 
 
-def validity_of(chain: bytes) -> tuple[Instant, Instant]:
+def get_validity_period(chain: bytes) -> tuple[Instant, Instant]:
     """Return the validity period of the first certificate of a chain.
 
     Raises:
@@ -120,7 +120,7 @@ def validity_of(chain: bytes) -> tuple[Instant, Instant]:
 
 
 @lru_cache(maxsize=1024)
-def issuer_of(chain: bytes) -> bytes:
+def get_issuer_key_id(chain: bytes) -> bytes:
     """Return the identifier of the key that signed a node's certificate.
 
     Raises:
@@ -135,19 +135,19 @@ def issuer_of(chain: bytes) -> bytes:
 
 
 @lru_cache(maxsize=8192)
-def _anchored(chain: bytes, trust: bytes) -> VerifiedSubject | str:
+def _verify_chain(chain: bytes, trust: bytes) -> VerifiedSubject | str:
     """Check everything that doesn't depend on the time; returns an error message on failure.
 
     Cached: where many nodes share a process, each chain is checked once.
     """
     try:
-        shown, roots = parse_chain(chain), parse_chain(trust)
-        if len(shown) > MAX_CHAIN:
+        presented, roots = parse_chain(chain), parse_chain(trust)
+        if len(presented) > MAX_CHAIN:
             return "the chain of certificates is too long"
-        path = _path(shown, roots)
+        path = _find_path_to_root(presented, roots)
         if path is None:
             return "certificate signed by unknown authority"
-        subject = _subject(shown[0])
+        subject = _parse_subject(presented[0])
         if subject is None:
             return "the certificate names no node of a swarm"
     except InvalidSpec as error:
@@ -159,26 +159,26 @@ def _anchored(chain: bytes, trust: bytes) -> VerifiedSubject | str:
     return VerifiedSubject(subject, begin * SECOND, end * SECOND)
 
 
-def _path(
-    shown: Sequence[x509.Certificate], roots: Sequence[x509.Certificate]
+def _find_path_to_root(
+    presented: Sequence[x509.Certificate], roots: Sequence[x509.Certificate]
 ) -> list[x509.Certificate] | None:
-    """Return the certificates from a node's to a trusted root, or None."""
-    path = [shown[0]]
-    for above in (*shown[1:], None):
+    """Return the certificate path from a node's certificate to a trusted root, or None."""
+    path = [presented[0]]
+    for intermediate in (*presented[1:], None):
         for root in roots:
-            if _signed(path[-1], root, below=len(path) - 1):
+            if _is_issued_by(path[-1], root, depth=len(path) - 1):
                 return [*path, root]
-        if above is None or not _signed(path[-1], above, below=len(path) - 1):
+        if intermediate is None or not _is_issued_by(path[-1], intermediate, depth=len(path) - 1):
             return None
-        path.append(above)
+        path.append(intermediate)
     return None
 
 
-def _signed(certificate: x509.Certificate, issuer: x509.Certificate, below: int) -> bool:
-    """True if `issuer` signed the certificate and may do so with `below` intermediates below it."""
+def _is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate, depth: int) -> bool:
+    """Return True if `issuer` signed the certificate and allows `depth` intermediates below it."""
     constraints = issuer.extensions.get_extension_for_class(x509.BasicConstraints).value
     if not constraints.ca or (
-        constraints.path_length is not None and constraints.path_length < below
+        constraints.path_length is not None and constraints.path_length < depth
     ):
         return False
     try:
@@ -188,7 +188,7 @@ def _signed(certificate: x509.Certificate, issuer: x509.Certificate, below: int)
     return True
 
 
-def _subject(certificate: x509.Certificate) -> Subject | None:
+def _parse_subject(certificate: x509.Certificate) -> Subject | None:
     fields = []
     for oid in (
         NameOID.COMMON_NAME,

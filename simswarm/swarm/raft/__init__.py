@@ -1,9 +1,9 @@
-"""Raft: a group of members agrees on one log although machines and networks fail.
+"""The Raft consensus algorithm, as a sans-I/O library modeled on etcd-io/raft.
 
 Start with `README.md`. Then read `messages`, `log`, `quorum`, `progress`, `raft`, the roles
-`follower`, `candidate` and `leader`, `step`, and `ready` and `rawnode`, which the owner uses. The
-rest is optional at first: `membership`, `reconfigure`, `reads`, `sessions`. Imports nothing but
-`simswarm.swarm.base`.
+`follower`, `candidate` and `leader`, `step`, and `ready` and `rawnode`, which the application uses.
+The rest is optional at first: `membership`, `reconfigure`, `reads`, `sessions`. The package imports
+only `simswarm.swarm.base`.
 """
 
 from simswarm.swarm.base.entropy import Entropy

@@ -1,6 +1,6 @@
-"""The rules of candidates: election timeout, pre-vote, campaign, counting votes.
+"""Raft's rules for candidates: election timeout, pre-vote, campaigning and counting votes.
 
-Followers and candidates share one timer: a member that has heard no leader for `election_timeout`
+Followers and candidates share one timer: a member without leader contact for `election_timeout`
 ticks starts an election, and another one if that fails. With pre-vote it first asks, in its old
 term, whether it would win, so that a member that can't win doesn't disrupt the others with a new
 term.
@@ -9,16 +9,16 @@ term.
                  (pre_vote on)                             (term + 1)
 
 Invariants:
-    I1. Each voter counts once, with its first answer, and only in the election that it answered.
+    I1. Each voter counts once, with its first response, and only in the election it responded to.
     I2. A pre-vote request changes neither the term nor the vote nor the timer of its receiver.
     I3. A member that still has to apply a committed change of membership starts no election. Nor
-        does one without a vote, unless another member still counts on its vote and has a log that
-        is behind.
-    I4. Answers to pre-votes and to vote requests are never counted for each other.
+        does a non-voter, unless a member whose log is behind still regards it as a voter.
+    I4. A pre-vote response never counts as a vote, and a vote never counts as a pre-vote response.
 
 Source: PAPER 5.2, figure 2 (candidates); THESIS 3.10 (TimeoutNow), 9.6 (PreVote); etcd-io/raft
 raft.go (tickElection, hup, campaign, stepCandidate).
-Not here: granting a vote (`follower`).
+
+Granting a vote is implemented in `follower.py`.
 """
 
 from __future__ import annotations
@@ -67,12 +67,12 @@ def _campaign(raft: Raft) -> None:
 
 
 def may_campaign(raft: Raft) -> bool:
-    """True if this member is a voter in the newest configuration that it knows to be committed."""
-    return raft.is_voter and _is_informed(raft)
+    """Return True if this member is a voter in its latest committed configuration."""
+    return raft.is_voter and _is_latest_config_applied(raft)
 
 
-def _is_informed(raft: Raft) -> bool:
-    """True if the configuration in force is the newest one known to be committed."""
+def _is_latest_config_applied(raft: Raft) -> bool:
+    """Return True if no snapshot or committed configuration change is waiting to be applied."""
     if raft.pending_snapshot is not None:
         return False
     log = raft.log
@@ -84,8 +84,8 @@ def start_election(raft: Raft, *, transfer: bool = False) -> None:
     raft.become_candidate()
     if raft.record_vote(raft.id, True) is VoteResult.WON:
         leader.start_leadership(raft)
-        # Nobody else knows of this term, and it isn't on disk yet. After a crash the member would
-        # use the same term again, so no message of this term may leave before the write has ended.
+        # This term is neither on disk nor known to other members. After a crash the member would
+        # reuse the term, so no message of this term may be sent before the write completes.
         raft.term_unwritten = True
         return
     last_index, last_term = raft.log.last_index, raft.log.last_term
@@ -94,34 +94,45 @@ def start_election(raft: Raft, *, transfer: bool = False) -> None:
 
 
 def on_timeout_now(raft: Raft, message: TimeoutNow) -> None:
-    """Start an election at once, because the leader hands over. Voters ignore their lease."""
+    """Handle a leadership transfer by starting an election immediately.
+
+    In this election, voters grant their votes even if they have recently heard from a leader.
+    """
     if may_campaign(raft):
         start_election(raft, transfer=True)
 
 
 def on_vote_request(raft: Raft, message: RequestVote) -> None:
-    """Answer a candidate's request for a vote; campaign instead if only this member can win."""
+    """Respond to a vote request.
+
+    A removed or demoted voter also starts a campaign if the group can't elect a leader without it.
+    """
     follower.on_vote_request(raft, message)
     _campaign_as_removed_voter(raft, message)
 
 
 def _campaign_as_removed_voter(raft: Raft, message: RequestVote | PreVote) -> None:
-    """Campaign although this member has lost its vote, if the others can't elect anyone without it.
+    """Campaign as a non-voter if the others can't elect a leader without this member.
 
-    The sender still counts on this member's vote, and its log is behind: it lacks the entry that
-    removed the vote, or doesn't know that the entry is committed. Example: of two voters, one
-    demotes the other and is the only one to know it; the other can't be elected then (etcd-io/raft
-    doc.go lists this as a limitation).
+    The sender still regards this member as a voter, and its log is behind: it is missing the entry
+    that removed or demoted this member, or has not learned that the entry is committed. For
+    example, one of two voters demotes the other, and only one of them learns that the change is
+    committed. The group then can't elect a leader (etcd-io/raft doc.go lists this as a limitation).
     """
-    behind = not raft.log.is_up_to_date(message.last_index, message.last_term)
-    outsider = not raft.is_voter and bool(raft.membership.voters)
-    # Also if it is campaigning already: its requests may be lost, and no timeout repeats them.
-    if behind and outsider and raft.role is not Role.LEADER and _is_informed(raft):
+    is_behind = not raft.log.is_up_to_date(message.last_index, message.last_term)
+    is_non_voter = not raft.is_voter and bool(raft.membership.voters)
+    # Restart a campaign in progress too: its requests may be lost, and no timeout resends them.
+    if (
+        is_behind
+        and is_non_voter
+        and raft.role is not Role.LEADER
+        and _is_latest_config_applied(raft)
+    ):
         _campaign(raft)
 
 
 def on_vote_reply(raft: Raft, message: RequestVoteReply) -> None:
-    """Count a voter's answer to this election."""
+    """Count a vote in the current election, and change role if the election is decided."""
     result = raft.record_vote(message.source, message.granted)
     if result is VoteResult.WON:
         leader.start_leadership(raft)
@@ -130,23 +141,23 @@ def on_vote_reply(raft: Raft, message: RequestVoteReply) -> None:
 
 
 def on_pre_vote(raft: Raft, message: PreVote) -> None:
-    """Answer whether the sender would get this member's vote in the term it names."""
-    asked = message.term
-    if asked > raft.term:
-        may_vote = not _hears_a_leader(raft)
+    """Respond to a pre-vote request with the vote that this member would cast in that term."""
+    requested_term = message.term
+    if requested_term > raft.term:
+        may_vote = not _has_recent_leader_contact(raft)
     else:
-        may_vote = asked == raft.term and raft.vote == NO_VOTE and raft.leader == NO_LEADER
-        may_vote = may_vote or (asked == raft.term and raft.vote == message.source)
+        may_vote = requested_term == raft.term and raft.vote == NO_VOTE and raft.leader == NO_LEADER
+        may_vote = may_vote or (requested_term == raft.term and raft.vote == message.source)
     granted = may_vote and raft.log.is_up_to_date(message.last_index, message.last_term)
-    # Refuse explicitly, also towards a smaller term: the sender must learn of the larger one.
-    term = asked if granted else raft.term
+    # Reject explicitly even if the requested term is stale, so the sender learns the current term.
+    term = requested_term if granted else raft.term
     raft.send(PreVoteReply(term, raft.id, message.source, granted))
     if not granted and may_vote:
         _campaign_as_removed_voter(raft, message)
 
 
 def on_pre_vote_reply(raft: Raft, message: PreVoteReply) -> None:
-    """Count an answer to the pre-vote under way; ignore older ones."""
+    """Count a response to the current pre-vote; ignore responses to earlier pre-votes."""
     if raft.role is not Role.PRECANDIDATE:
         return
     if message.term != raft.term + (1 if message.granted else 0):
@@ -158,6 +169,9 @@ def on_pre_vote_reply(raft: Raft, message: PreVoteReply) -> None:
         raft.become_follower(raft.term, NO_LEADER)
 
 
-def _hears_a_leader(raft: Raft) -> bool:
-    """True if a leader was heard within the minimum election timeout, CheckQuorum or not."""
+def _has_recent_leader_contact(raft: Raft) -> bool:
+    """Return True if a leader made contact within the minimum election timeout.
+
+    Unlike `Raft.in_lease`, this doesn't depend on `check_quorum`.
+    """
     return raft.leader != NO_LEADER and raft.election_elapsed < raft.config.election_ticks

@@ -1,12 +1,13 @@
 """The settings of one Raft node, in ticks and bytes.
 
 Invariants:
-    I1. `heartbeat_ticks < election_ticks`: followers hear a healthy leader several times before
-        their election timeout.
+    I1. `heartbeat_ticks < election_ticks`: followers receive heartbeats from a healthy leader
+        before their election timeout expires.
 
 Source: etcd-io/raft Config; the numbers are swarmkit manager/state/raft/raft.go
 (DefaultNodeConfig, DefaultRaftConfig).
-Not here: the length of a tick. The caller chooses it, Raft only counts ticks.
+
+Raft only counts ticks; the application chooses the duration of a tick.
 """
 
 from __future__ import annotations
@@ -26,28 +27,29 @@ assert HEARTBEAT_TICKS < ELECTION_TICKS
 
 
 class RaftConfig(Value, frozen=True):
-    """Settings of one member."""
+    """The configuration of one Raft member. Times are in ticks, and sizes in bytes."""
 
     id: RaftID
-    """This member. An id is never reused: a member that has lost its disk needs a new one."""
+    """The id of this member; not 0. Never reuse an id: a member that lost its disk needs a new one.
+    """
     members: tuple[RaftID, ...]
-    """All voters, including this member."""
+    """The ids of all voters, including this member. See also `dynamic`."""
     election_ticks: int = ELECTION_TICKS
     """A follower's election timeout is drawn from election_ticks .. 2*election_ticks - 1."""
     heartbeat_ticks: int = HEARTBEAT_TICKS
-    """Interval between a leader's heartbeats."""
+    """The number of ticks between a leader's heartbeats; must be less than `election_ticks`."""
     check_quorum: bool = True
-    """A leader that doesn't hear from a quorum steps down; followers of a live leader don't
-    vote.
+    """If True, a leader steps down when it loses contact with a quorum, and followers of an active
+    leader ignore vote requests.
     """
     pre_vote: bool = False
-    """Ask whether an election would succeed before entering a new term (THESIS 9.6)."""
+    """If True, a member checks that it could win before incrementing its term (THESIS 9.6)."""
     max_message_bytes: int = MAX_MESSAGE_BYTES
     """Maximum payload of one append; an entry that is larger is sent alone."""
     max_inflight: int = MAX_INFLIGHT
     """Maximum number of unacknowledged appends to one follower."""
     dynamic: bool = False
-    """Membership may change. `members` are then the voters before the first entry of the log,
+    """If True, membership may change. `members` are then the voters before the first log entry,
     the same on all members (a new member need not be among them), and messages from unknown
     members are accepted.
     """
@@ -58,24 +60,26 @@ class RaftConfig(Value, frozen=True):
     it. 0: no limit. A single larger proposal is accepted when no other is pending.
     """
     lease_reads: bool = False
-    """Leaders answer reads without asking a majority each time. Must be equal on all members."""
+    """If True, leaders serve reads from a lease instead of contacting a quorum for each read.
+    Requires `check_quorum`, and must be the same on all members.
+    """
     drift_percent: int = DRIFT_PERCENT
-    """Maximum difference between the lengths of two members' ticks, for leases."""
+    """The maximum clock drift between two members, in percent, that leases must tolerate."""
     max_apply_bytes: int = 0
-    """Maximum size of the entries handed out at once to be applied; a larger entry comes alone.
-    0: no limit.
+    """Maximum size of the committed entries in one `Ready`, or 0 for no limit. An entry that is
+    larger is returned alone.
     """
 
     def validate(self) -> None:
         """Check each field and the rules between fields.
 
         Raises:
-            InvalidSpec: a value that can't work.
+            InvalidSpec: A value is out of range, or two settings conflict.
         """
         if self.id == NO_LEADER or NO_LEADER in self.members:
             raise InvalidSpec("raft: 0 is not a valid member id")
         if self.id not in self.members and not self.dynamic:
-            raise InvalidSpec(f"raft: {self.id} is not in its own member list")
+            raise InvalidSpec(f"raft: members must include this member's id {self.id}")
         if len(frozenset(self.members)) != len(self.members):
             raise InvalidSpec("raft: a member is listed twice")
         if self.heartbeat_ticks < 1:
@@ -89,6 +93,8 @@ class RaftConfig(Value, frozen=True):
         if self.snapshot_ticks < 1:
             raise InvalidSpec("raft: snapshot_ticks must be at least 1")
         if self.max_uncommitted_bytes < 0 or self.max_apply_bytes < 0:
-            raise InvalidSpec("raft: a limit must not be negative")
+            raise InvalidSpec(
+                "raft: max_uncommitted_bytes and max_apply_bytes must not be negative"
+            )
         if self.max_message_bytes < 1 or self.max_inflight < 1:
             raise InvalidSpec("raft: max_message_bytes and max_inflight must be at least 1")

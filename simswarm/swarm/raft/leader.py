@@ -1,21 +1,22 @@
-"""The rules of leaders: replicate, count acknowledgements, commit, send heartbeats.
+"""Raft's rules for leaders: replicate entries, advance the commit index, and send heartbeats.
 
     propose ─> log ─┬─> own disk ──────────────── persisted ─┐
                     └─> appends to followers ─ acknowledged ─┴─> majority ─> commit ─> followers
 
-Appends are built when the owner takes the next batch (`replicate`), not when an entry is proposed.
-So proposals made together travel together, and a commit index travels with the next entries if
-there are any.
+Appends are built when the application takes the next batch (`replicate`), not for each proposal.
+Concurrent proposals are therefore batched into one message, and a new commit index is piggybacked
+on the next entries if there are any.
 
 Invariants:
-    I1. A leader only appends to its log; it never changes or removes what is there.
+    I1. A leader only appends to its log; it never changes or removes existing entries.
     I2. It counts its own entries only when they are durable on its own disk.
     I3. It counts replicas only for entries of its own term; earlier entries are committed with them
         (PAPER 5.4.2).
 
 Source: PAPER figure 2 (leaders), 5.3, 5.4; THESIS 10.2.1; etcd-io/raft raft.go (stepLeader,
 maybeSendAppend, tickHeartbeat).
-Not here: linearizable reads (`reads`), the effects of a membership change (`reconfigure`).
+
+Linearizable reads are implemented in `reads.py`, and membership changes in `reconfigure.py`.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ NO_OP = b""
 def start_leadership(raft: Raft) -> None:
     """Become leader and append an empty entry of the new term.
 
-    Committing it commits the entries of earlier terms, even if nobody writes (PAPER section 8).
+    Committing it commits the entries of earlier terms, even without proposals (PAPER section 8).
     """
     raft.become_leader()
     index = append(raft, NO_OP)
@@ -52,7 +53,7 @@ def start_leadership(raft: Raft) -> None:
 
 
 def reserve_bytes(raft: Raft, size: int) -> bool:
-    """Count a proposal's data against the limit; False if it doesn't fit."""
+    """Count a proposal against `max_uncommitted_bytes`; return False if it exceeds the limit."""
     waiting = raft.unapplied_bytes
     if waiting > 0 and waiting + size > raft.config.max_uncommitted_bytes:
         return False
@@ -61,7 +62,10 @@ def reserve_bytes(raft: Raft, size: int) -> bool:
 
 
 def append(raft: Raft, data: bytes, kind: EntryKind = EntryKind.NORMAL) -> Index:
-    """Add an entry to this leader's log and return its index. It is sent with the next batch."""
+    """Append an entry to the leader's log and return the entry's index.
+
+    The entry is replicated with the next batch.
+    """
     index = raft.log.last_index + 1
     raft.log.append(Entry(raft.term, index, data, kind))
     raft.append_due = True
@@ -76,7 +80,7 @@ def tick(raft: Raft) -> None:
     config = raft.config
     if raft.election_elapsed >= config.election_ticks:
         raft.election_elapsed = 0
-        if config.check_quorum and not _hears_quorum(raft):
+        if config.check_quorum and not _check_quorum_active(raft):
             raft.become_follower(raft.term, NO_LEADER)
             return
     if raft.heartbeat_elapsed >= config.heartbeat_ticks:
@@ -84,29 +88,30 @@ def tick(raft: Raft) -> None:
         if raft.transferee and raft.ticks >= raft.transfer_ends:
             raft.transferee = NO_LEADER
             # Changes of membership had to wait for the end of the transfer.
-            raft.rare_output_due = True
+            raft.needs_slow_path = True
         _send_heartbeats(raft)
         for learner in raft.membership.learners:
-            seen = raft.progress[learner]
-            seen.update_round(raft.log.last_index, raft.ticks, config.election_ticks)
-        if raft.reads_busy:
+            progress = raft.progress[learner]
+            progress.update_catch_up_round(raft.log.last_index, raft.ticks, config.election_ticks)
+        if raft.reads_active:
             reads.on_heartbeat_due(raft)
 
 
-def replicate(raft: Raft, *, tell_commit: bool) -> None:
-    """Send each follower the entries that it hasn't been sent, as far as its window allows.
+def replicate(raft: Raft, *, send_commit: bool) -> None:
+    """Send each follower its unsent entries, as far as its in-flight window allows.
 
-    With `tell_commit`, followers for which there are no entries get the commit index alone. Without
-    it the appends stay due, because entries may be about to follow.
+    With `send_commit`, a follower that has no unsent entries gets an empty append with the commit
+    index. Otherwise `append_due` stays set, because the commit index may be piggybacked on new
+    entries in the next batch.
     """
     log = raft.log
-    raft.append_due = not tell_commit
+    raft.append_due = not send_commit
     for peer in raft.peers:
         progress = raft.progress[peer]
         if progress.next <= log.last_index:
             while _send_append(raft, peer, progress) and progress.next <= log.last_index:
                 pass
-        elif tell_commit and progress.can_learn_commit(log.committed):
+        elif send_commit and progress.can_advance_commit_index(log.committed):
             _send_append(raft, peer, progress)
 
 
@@ -116,9 +121,9 @@ def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
     if message.index > log.last_index:
         raft.ignored += 1
         return
-    progress.heard = raft.ticks
+    progress.last_contact = raft.ticks
     if message.rejected:
-        _on_rejection(raft, message, progress)
+        _on_append_rejected(raft, message, progress)
         return
     probing = progress.state is ProgressState.PROBE
     if progress.on_acknowledged(message.index):
@@ -126,32 +131,35 @@ def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
             maybe_commit(raft)
     elif not (probing and message.index == progress.match):
         return
-    if progress.state is ProgressState.SNAPSHOT and not _snapshot_arrived(raft, progress):
+    if progress.state is ProgressState.SNAPSHOT and not _finish_snapshot(raft, progress):
         return
     if probing:
         progress.become_replicate()
     if raft.transferee == message.source:
-        _offer_leadership(raft)
-    if progress.next <= log.last_index or progress.can_learn_commit(log.committed):
+        _maybe_send_timeout_now(raft)
+    if progress.next <= log.last_index or progress.can_advance_commit_index(log.committed):
         raft.append_due = True
 
 
 def on_heartbeat_reply(raft: Raft, message: LeaderHeartbeatReply) -> None:
-    """Note that a follower is alive; if it lacks entries, send again, since appends may be lost."""
+    """Mark a follower as active, and send it an append request if its log is behind.
+
+    Earlier append requests may have been lost.
+    """
     progress = raft.progress[message.source]
-    progress.heard = raft.ticks
-    if progress.state is ProgressState.SNAPSHOT and not _snapshot_overdue(raft, progress):
+    progress.last_contact = raft.ticks
+    if progress.state is ProgressState.SNAPSHOT and not _maybe_expire_snapshot(raft, progress):
         return
     progress.paused = False
-    # With a full window this sends no entries; the answer still shows whether all were lost.
+    # With a full window this sends no entries; the response reveals whether they were all lost.
     if progress.match < raft.log.last_index or progress.state is ProgressState.PROBE:
         _send_append(raft, message.source, progress)
     elif raft.transferee == message.source:
-        _offer_leadership(raft)
+        _maybe_send_timeout_now(raft)
 
 
 def on_persisted(raft: Raft) -> None:
-    """Count the entries that are now durable on this leader's own disk."""
+    """Update the leader's own replication progress after entries have become durable."""
     own, persisted = raft.progress[raft.id], raft.log.persisted
     if raft.term_unwritten and raft.log.term_at(persisted) == raft.term:
         raft.term_unwritten = False
@@ -161,7 +169,7 @@ def on_persisted(raft: Raft) -> None:
 
 
 def maybe_commit(raft: Raft) -> None:
-    """Raise the commit index to the highest index that a majority holds, if it is of this term."""
+    """Commit up to the highest index stored on a quorum, if that entry has the current term."""
     index = quorum.committed_index([voter.match for voter in raft.voting])
     if raft.outgoing_voting:
         outgoing = quorum.committed_index([voter.match for voter in raft.outgoing_voting])
@@ -170,9 +178,9 @@ def maybe_commit(raft: Raft) -> None:
     if index > log.committed and log.term_at(index) == raft.term:
         log.commit_to(index)
         raft.append_due = True
-        if raft.reads_busy:
+        if raft.reads_active:
             # Reads may have waited for the first entry of this term.
-            raft.rare_output_due = True
+            raft.needs_slow_path = True
 
 
 def report_unreachable(raft: Raft, peer: RaftID) -> None:
@@ -183,10 +191,10 @@ def report_unreachable(raft: Raft, peer: RaftID) -> None:
 
 
 def report_snapshot(raft: Raft, peer: RaftID, arrived: bool) -> None:
-    """Continue after the owner has delivered a snapshot, or has failed to.
+    """Resume probing a follower after a snapshot transfer has succeeded or failed.
 
-    The follower acknowledges a snapshot that arrived; if the acknowledgement is lost, a probe finds
-    out.
+    The follower acknowledges a snapshot that it received. If that acknowledgement is lost, the next
+    probe reveals the state of the follower's log.
     """
     progress = raft.progress[peer]
     if progress.state is ProgressState.SNAPSHOT:
@@ -199,37 +207,40 @@ def report_snapshot(raft: Raft, peer: RaftID, arrived: bool) -> None:
 
 
 def transfer(raft: Raft, target: RaftID) -> None:
-    """Transfer leadership: refuse proposals, bring the target up to date, let it start an election.
+    """Start a leadership transfer to the member `target`.
 
-    After an election timeout the leader gives up and accepts proposals again (THESIS 3.10).
+    The leader refuses new proposals, brings the target's log up to date, and then tells the target
+    to start an election.
+
+    After an election timeout the leader aborts and accepts proposals again (THESIS 3.10).
     """
     if raft.transferee == target:
         return
     raft.transferee = target
     raft.transfer_ends = raft.ticks + raft.config.election_ticks
-    _offer_leadership(raft)
+    _maybe_send_timeout_now(raft)
     raft.append_due = True
 
 
-def _offer_leadership(raft: Raft) -> None:
-    """Send TimeoutNow if the target has the whole log; otherwise appends are on their way to it."""
+def _maybe_send_timeout_now(raft: Raft) -> None:
+    """Send TimeoutNow to the transferee if its log is up to date."""
     if raft.progress[raft.transferee].match == raft.log.last_index:
         raft.sent_timeout_now = True
         raft.send(TimeoutNow(raft.term, raft.id, raft.transferee))
 
 
-def _on_rejection(raft: Raft, message: AppendEntriesReply, progress: Progress) -> None:
+def _on_append_rejected(raft: Raft, message: AppendEntriesReply, progress: Progress) -> None:
     hint = message.hint_index
     if message.hint_term > 0:
         # Above the hint, the leader's log has entries of a larger term than the follower's: skip
         # them.
-        hint = raft.log.last_up_to_term(hint, message.hint_term)
+        hint = raft.log.find_last_index_up_to_term(hint, message.hint_term)
     if progress.on_rejected(message.index, hint):
         _send_append(raft, message.source, progress)
 
 
 def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
-    """Send the next entries, or an empty append if the window is full; False if paused."""
+    """Send the next entries (none if the window is full); return False if nothing was sent."""
     if progress.paused:
         return False
     log, previous = raft.log, progress.next - 1
@@ -250,19 +261,22 @@ def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
 
 
 def _send_snapshot(raft: Raft, peer: RaftID, progress: Progress) -> bool:
-    """Send a snapshot, because the next entry is compacted; False if the follower is silent."""
+    """Send a snapshot in place of compacted entries; return False if the follower is inactive."""
     snapshot = raft.snapshot
-    assert snapshot is not None, "only what a snapshot covers is compacted"
-    recently = raft.ticks - raft.config.election_ticks
-    if progress.heard < max(0, recently):
+    assert snapshot is not None, "the log is compacted, but there is no snapshot"
+    active_since = raft.ticks - raft.config.election_ticks
+    if progress.last_contact < max(0, active_since):
         return False
     progress.become_snapshot(snapshot.index, raft.ticks)
     raft.send(InstallSnapshot(raft.term, raft.id, peer, snapshot))
     return True
 
 
-def _snapshot_arrived(raft: Raft, progress: Progress) -> bool:
-    """Resume appends if the acknowledged index is in this leader's log; False if it isn't."""
+def _finish_snapshot(raft: Raft, progress: Progress) -> bool:
+    """Resume replication to a follower after a snapshot transfer.
+
+    Return False if the next entry that the follower needs is no longer in the log.
+    """
     if progress.match >= raft.log.compacted_index:
         progress.become_replicate()
         return True
@@ -273,8 +287,11 @@ def _snapshot_arrived(raft: Raft, progress: Progress) -> bool:
     return False
 
 
-def _snapshot_overdue(raft: Raft, progress: Progress) -> bool:
-    """Consider a snapshot lost after `snapshot_ticks`, and probe the follower again."""
+def _maybe_expire_snapshot(raft: Raft, progress: Progress) -> bool:
+    """Time out a snapshot transfer that is unacknowledged after `snapshot_ticks`.
+
+    On a timeout, resume probing the follower and return True.
+    """
     if raft.ticks - progress.snapshot_sent < raft.config.snapshot_ticks:
         return False
     progress.become_probe()
@@ -285,22 +302,22 @@ def _send_heartbeats(raft: Raft) -> None:
     term, own, committed = raft.term, raft.id, raft.log.committed
     for peer in raft.peers:
         progress = raft.progress[peer]
-        # Never more than the follower is known to hold: the rest of its log may differ.
+        # Cap the commit index at `match`: the rest of the follower's log may differ.
         commit = min(progress.match, committed)
         progress.sent_commit = commit
         raft.send(LeaderHeartbeat(term, own, peer, commit))
 
 
-def _hears_quorum(raft: Raft) -> bool:
-    """True if a majority was heard since the last check (PAPER section 6; THESIS 6.2)."""
+def _check_quorum_active(raft: Raft) -> bool:
+    """Return True if a quorum was active since the last check (PAPER section 6; THESIS 6.2)."""
     since = raft.quorum_checked
     raft.quorum_checked = raft.ticks
-    raft.progress[raft.id].heard = raft.ticks
-    return _heard_by_majority(raft.voting, since) and (
-        not raft.outgoing_voting or _heard_by_majority(raft.outgoing_voting, since)
+    raft.progress[raft.id].last_contact = raft.ticks
+    return _is_majority_active(raft.voting, since) and (
+        not raft.outgoing_voting or _is_majority_active(raft.outgoing_voting, since)
     )
 
 
-def _heard_by_majority(half: tuple[Progress, ...], since: int) -> bool:
-    heard = sum(1 for seen in half if seen.heard >= since)
-    return heard >= quorum.majority(len(half))
+def _is_majority_active(voters: tuple[Progress, ...], since: int) -> bool:
+    active = sum(1 for voter in voters if voter.last_contact >= since)
+    return active >= quorum.majority(len(voters))

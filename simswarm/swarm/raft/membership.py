@@ -1,4 +1,4 @@
-"""The members of a group and how a change modifies them: pure functions.
+"""Pure functions that compute a Raft group's configuration after a membership change.
 
                  one voter more or less ("simple")
     {voters} ────────────────────────────────────────────────> {voters}
@@ -6,7 +6,7 @@
         └── any change ──> {voters} and {outgoing}: JOINT ── leave ┘
                            both majorities decide
 
-A change is an entry of the log and comes into force when it is applied. Four rules make that safe:
+A change is an entry of the log and takes effect when it is applied. Four rules make that safe:
 - a leader proposes a change only when no other is pending,
 - and only after it has committed an entry of its own term (the bug of 2015: leaders of consecutive
   terms could each change the same configuration);
@@ -14,7 +14,7 @@ A change is an entry of the log and comes into force when it is applied. Four ru
 - a change in a log proves that all changes before it are committed (`Log.commit_proven_changes`),
   so a member that lost its commit index in a restart is at most one change behind.
 
-Any two majorities of neighbouring configurations share a voter.
+Any two majorities of consecutive configurations share a voter.
 
 Invariants:
     I1. There is at least one voter. No member is voter and learner at once; `learners_next` are in
@@ -24,7 +24,8 @@ Invariants:
 
 Source: THESIS 4; https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E (2015); etcd-io/raft
 confchange/.
-Not here: when a change may be proposed, and its effects (`reconfigure`).
+
+Proposing and applying a change is implemented in `reconfigure.py`.
 """
 
 from __future__ import annotations
@@ -40,40 +41,48 @@ from simswarm.swarm.raft.messages import NO_LEADER, Membership, RaftID
 
 
 class ChangeKind(IntEnum):
-    """The kind of change to a member."""
+    """The kind of membership change for one member."""
 
     ADD_VOTER = 0
     """Add a new voter, or promote a learner."""
     ADD_LEARNER = 1
     """Add a new learner, or demote a voter."""
     REMOVE = 2
+    """Remove a voter or learner from the group."""
 
 
 class Transition(IntEnum):
-    """The way from the old configuration to the new one."""
+    """The mode of a configuration change: whether and how it uses joint consensus."""
 
     AUTO = 0
-    """In one step if it affects at most one voter, otherwise as JOINT."""
+    """Change directly if at most one voter is affected; otherwise behave like `JOINT`."""
     JOINT = 1
-    """Through a joint configuration, which the leader leaves automatically."""
+    """Use a joint configuration, which the leader leaves automatically."""
     JOINT_EXPLICIT = 2
-    """Through a joint configuration that lasts until LEAVE is proposed."""
+    """Use a joint configuration until the application proposes an empty `ConfChange`."""
 
 
 class MemberChange(Value, frozen=True):
-    """A change to one member."""
+    """The addition, promotion, demotion or removal of one member.
+
+    Attributes:
+        kind: The change to make.
+        id: The id of the member.
+    """
 
     kind: ChangeKind
     id: RaftID
 
 
 class ConfChange(Value, frozen=True):
-    """The data of a config entry. Without `changes`: leave the joint configuration."""
+    """A configuration change, which is stored as the data of a `CONFIG` entry."""
 
     changes: tuple[MemberChange, ...] = ()
+    """The changes to individual members. If empty, the group leaves its joint configuration."""
     transition: Transition = Transition.AUTO
+    """The mode that determines whether and how this change uses joint consensus."""
     context: bytes = b""
-    """Data of the owner, for example the address of a new member."""
+    """Opaque application data, for example the address of a new member."""
 
 
 LEAVE = ConfChange()
@@ -105,7 +114,7 @@ def decode_change(data: bytes) -> ConfChange:
     """Decode an entry's data.
 
     Raises:
-        StorageCorrupt: not a change that this version knows.
+        StorageCorrupt: The data is not a valid configuration change.
     """
     try:
         return _decoder.decode(data)
@@ -114,23 +123,23 @@ def decode_change(data: bytes) -> ConfChange:
 
 
 def member_ids(membership: Membership) -> tuple[RaftID, ...]:
-    """Return all members: the voters of both halves, and learners."""
-    return _sorted((*membership.voters, *membership.outgoing, *membership.learners))
+    """Return the ids of all members: incoming voters, outgoing voters and learners."""
+    return _sort_unique_ids((*membership.voters, *membership.outgoing, *membership.learners))
 
 
-def change(membership: Membership, wanted: ConfChange) -> Membership:
-    """Return the configuration after a change.
+def change(membership: Membership, conf_change: ConfChange) -> Membership:
+    """Return the configuration that results from applying a configuration change.
 
     Raises:
-        InvalidSpec: the change can't be made to this configuration.
+        InvalidSpec: The change can't be made to this configuration.
     """
-    if not wanted.changes:
-        return _leave(membership)
+    if not conf_change.changes:
+        return _leave_joint_config(membership)
     if membership.outgoing:
         raise InvalidSpec("raft: a joint configuration must be left before the next change")
-    voters, learners = _changed(membership, wanted.changes)
-    differing = len(frozenset(voters) ^ frozenset(membership.voters))
-    if wanted.transition is Transition.AUTO and differing <= 1:
+    voters, learners = _apply_member_changes(membership, conf_change.changes)
+    changed_voters = len(frozenset(voters) ^ frozenset(membership.voters))
+    if conf_change.transition is Transition.AUTO and changed_voters <= 1:
         return Membership(voters, (), learners)
     outgoing = membership.voters
     # A voter of the outgoing half can become a learner only when the joint configuration ends.
@@ -140,17 +149,17 @@ def change(membership: Membership, wanted: ConfChange) -> Membership:
         outgoing,
         tuple(id for id in learners if id not in outgoing),
         staged,
-        wanted.transition is not Transition.JOINT_EXPLICIT,
+        conf_change.transition is not Transition.JOINT_EXPLICIT,
     )
 
 
-def _changed(
+def _apply_member_changes(
     membership: Membership, changes: tuple[MemberChange, ...]
 ) -> tuple[tuple[RaftID, ...], tuple[RaftID, ...]]:
-    """Return voters and learners after these changes."""
+    """Apply member changes, and return the resulting voters and learners."""
     voters, learners = list(membership.voters), list(membership.learners)
-    concerned = frozenset(single.id for single in changes)
-    if len(concerned) != len(changes):
+    affected_ids = frozenset(item.id for item in changes)
+    if len(affected_ids) != len(changes):
         raise InvalidSpec("raft: a member is changed twice at once")
     for member_change in changes:
         if member_change.id == NO_LEADER:
@@ -163,16 +172,16 @@ def _changed(
             learners.append(member_change.id)
     if not voters:
         raise InvalidSpec("raft: the last voter can't be removed")
-    return _sorted(voters), _sorted(learners)
+    return _sort_unique_ids(voters), _sort_unique_ids(learners)
 
 
-def _leave(membership: Membership) -> Membership:
+def _leave_joint_config(membership: Membership) -> Membership:
     if not membership.outgoing:
         raise InvalidSpec("raft: there is no joint configuration to leave")
     return Membership(
-        membership.voters, (), _sorted((*membership.learners, *membership.learners_next))
+        membership.voters, (), _sort_unique_ids((*membership.learners, *membership.learners_next))
     )
 
 
-def _sorted(ids: Iterable[RaftID]) -> tuple[RaftID, ...]:
+def _sort_unique_ids(ids: Iterable[RaftID]) -> tuple[RaftID, ...]:
     return tuple(sorted(frozenset(ids)))

@@ -1,14 +1,14 @@
-"""A leader's record of one follower: what it holds, what to send next, and how fast.
+"""The leader's view of one follower's replication progress, including flow control.
 
               acknowledged                         rejected, unreachable
     PROBE ────────────────────────> REPLICATE ────────────────────────────> PROBE
-    one append, then wait for an    many appends under way,
-    answer or a heartbeat's answer  `next` runs ahead of `match`
+    one append, then wait for an    many appends in flight,
+    append or heartbeat response    `next` runs ahead of `match`
 
-              what it needs next is compacted      acknowledged: it can continue with the log
+              the next entry is compacted          acknowledged: it can continue with the log
     PROBE ────────────────────────> SNAPSHOT ─────────────────────────────> REPLICATE
-                                    nothing more until it is told that the snapshot arrived or
-                                    failed, or until a timeout
+                                    paused until the snapshot transfer is reported as
+                                    finished or failed, or times out
 
 A learner catches up in rounds. A round ends when the learner has everything that was in the log
 when the round began; entries appended meanwhile belong to the next round. Short rounds mean that
@@ -20,7 +20,7 @@ little is missing.
 Invariants:
     I1. 0 <= match < next.
     I2. match never falls while the leadership lasts.
-    I3. At most `window` appends are under way; each is named by its last index, in order.
+    I3. At most `window` appends are in flight; each is identified by its last index, in order.
     I4. In SNAPSHOT no append is sent.
 
 Source: etcd-io/raft tracker/progress.go, tracker/inflights.go, design.md; THESIS 4.2.1 (rounds).
@@ -34,23 +34,38 @@ from enum import IntEnum
 from simswarm.swarm.raft.messages import Index
 
 NEVER = -1
-"""`heard` of a follower that has not answered this leader."""
+"""The value of `last_contact` for a follower that has not responded to this leader."""
 
 
 class ProgressState(IntEnum):
-    """A leader's way of sending to a follower, as etcd names it."""
+    """The replication state of a follower, as in etcd's `tracker.StateType`."""
 
     PROBE = 0
+    """The follower's last matching index is unknown; the leader sends one append at a time."""
     REPLICATE = 1
+    """The logs match, and the leader pipelines appends."""
     SNAPSHOT = 2
+    """A snapshot is in flight, and replication is paused."""
 
 
 class Progress:
-    """A leader's knowledge of one member. For the leader itself only `match` is used."""
+    """A member's replication progress, as tracked by the leader."""
 
     __slots__ = (
-        "caught_up", "heard", "inflight", "match", "next", "paused", "read_round", "round_began",
-        "round_end", "sent_commit", "snapshot", "snapshot_sent", "state", "window",
+        "caught_up",
+        "inflight",
+        "last_contact",
+        "match",
+        "next",
+        "paused",
+        "read_round",
+        "round_began",
+        "round_end",
+        "sent_commit",
+        "snapshot",
+        "snapshot_sent",
+        "state",
+        "window",
     )  # fmt: skip
 
     def __init__(self, next: Index, window: int) -> None:
@@ -60,17 +75,17 @@ class Progress:
         """Index of the first entry to send next."""
         self.state: ProgressState = ProgressState.PROBE
         self.paused = False
-        """Send nothing before the next answer: a probe is under way, or the window is full."""
+        """True if sending is paused: a probe or snapshot is in flight, or the window is full."""
         self.inflight: deque[Index] = deque()
         self.window = window
         self.sent_commit: Index = 0
         """The commit index last sent."""
-        self.heard = NEVER
-        """The leader's tick count when it last heard from the member."""
+        self.last_contact = NEVER
+        """The leader's tick count when it last received a response from the member."""
         self.read_round = 0
-        """The last round of `ReadProbe` messages, for linearizable reads, that it has answered."""
+        """The last round of `ReadProbe` messages that the member has responded to."""
         self.snapshot: Index = 0
-        """SNAPSHOT: index of the snapshot under way."""
+        """In state SNAPSHOT, the index of the snapshot in flight."""
         self.snapshot_sent = 0
         """SNAPSHOT: the leader's tick count when the snapshot was sent."""
         self.round_end: Index = 0
@@ -78,36 +93,36 @@ class Progress:
         self.round_began = 0
         """Learners: the leader's tick count when the current round began."""
         self.caught_up = False
-        """Learners: the last round was short, and the current one isn't long yet."""
+        """For a learner, True if neither the last round nor the current one has timed out."""
 
     def become_probe(self) -> None:
-        """Find out again where the logs agree."""
-        self._enter(ProgressState.PROBE)
+        """Enter state PROBE, to find the last index at which the logs match."""
+        self._enter_state(ProgressState.PROBE)
         self.sent_commit = min(self.sent_commit, self.match)
 
     def become_replicate(self) -> None:
-        """Stream entries: the logs agree up to `match`."""
-        self._enter(ProgressState.REPLICATE)
+        """Enter state REPLICATE and pipeline appends, because the logs match up to `match`."""
+        self._enter_state(ProgressState.REPLICATE)
 
     def become_snapshot(self, index: Index, ticks: int) -> None:
-        """Stop sending while a snapshot up to `index` is under way."""
-        self._enter(ProgressState.SNAPSHOT)
+        """Enter state SNAPSHOT, and pause while the snapshot at `index` is in flight."""
+        self._enter_state(ProgressState.SNAPSHOT)
         self.paused = True
         self.snapshot = index
         self.snapshot_sent = ticks
 
-    def _enter(self, state: ProgressState) -> None:
+    def _enter_state(self, state: ProgressState) -> None:
         self.state = state
         self.paused = False
         self.inflight.clear()
         self.next = self.match + 1
 
     def is_full(self) -> bool:
-        """True if the maximum number of appends is under way."""
+        """Return True if the maximum number of appends is in flight."""
         return len(self.inflight) >= self.window
 
     def on_sent(self, entries: int) -> None:
-        """Note that an append with this number of entries was sent."""
+        """Record that an append request was sent; `entries` is the number of its entries."""
         if self.state is ProgressState.PROBE:
             # An empty probe may be repeated: it is cheap and carries the commit index.
             if entries:
@@ -119,7 +134,10 @@ class Progress:
         self.paused = len(self.inflight) >= self.window
 
     def on_acknowledged(self, index: Index) -> bool:
-        """Note that the follower holds everything up to `index`; False if that was known."""
+        """Record that the follower's log matches the leader's up to `index`.
+
+        Return False if the acknowledgement is stale.
+        """
         if index <= self.match:
             return False
         self.match = index
@@ -135,7 +153,7 @@ class Progress:
         """Handle a rejection: the logs don't match at `index`, but may match at `hint`.
 
         Returns False for a stale rejection, which changes nothing. A rejection is valid while
-        replicating if `index` is above `match`, and while probing if it answers the last probe.
+        replicating if `index` is above `match`, and while probing if it refers to the last probe.
         """
         if self.state is ProgressState.SNAPSHOT:
             return False
@@ -151,30 +169,32 @@ class Progress:
         self.paused = False
         return True
 
-    def begin_round(self, last: Index, ticks: int) -> None:
-        """Start a learner's next round: it has to reach `last`, the current end of the log."""
+    def begin_catch_up_round(self, last: Index, ticks: int) -> None:
+        """Start a catch-up round, in which a learner must replicate the log up to index `last`."""
         self.round_end = last
         self.round_began = ticks
 
-    def update_round(self, last: Index, ticks: int, limit: int) -> None:
-        """End a learner's round if it has caught up, and note if that took less than `limit` ticks.
+    def update_catch_up_round(self, last: Index, ticks: int, limit: int) -> None:
+        """Check a learner's catch-up round, and start the next round if it is complete.
 
-        A learner with short rounds lacks few entries, so as a voter it would delay commits by less
-        than an election timeout (THESIS 4.2.1).
+        The learner counts as caught up if it completed the round in fewer than `limit` ticks.
+
+        A learner with short rounds is missing few entries, so as a voter it would delay commits
+        by less than an election timeout (THESIS 4.2.1).
         """
         lasted = ticks - self.round_began
         if self.match >= self.round_end:
             self.caught_up = lasted < limit
-            self.begin_round(last, ticks)
+            self.begin_catch_up_round(last, ticks)
         elif lasted >= limit:
             self.caught_up = False
 
-    def can_learn_commit(self, committed: Index) -> bool:
-        """True if sending the commit index now can raise the follower's."""
+    def can_advance_commit_index(self, committed: Index) -> bool:
+        """Return True if sending the leader's commit index could advance the follower's."""
         return self.sent_commit < committed and self.sent_commit < self.next - 1
 
     def check_invariants(self) -> None:
-        """Assert I1, I3 and I4."""
+        """Assert that the replication progress is consistent (invariants I1, I3 and I4)."""
         assert self.paused or self.state is not ProgressState.SNAPSHOT
         assert 0 <= self.match < self.next
         assert len(self.inflight) <= self.window

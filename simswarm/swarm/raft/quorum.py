@@ -1,4 +1,4 @@
-"""Majorities: pure functions that decide elections and commits.
+"""Quorum arithmetic: pure functions that decide elections and compute the commit index.
 
     matches  [9, 4, 7, 7, 2]  sorted  2 4 7 7 9      three of five hold 7: committed up to 7
                                           ^ element n - majority
@@ -6,7 +6,7 @@
 Invariants:
     I1. Two majorities of the same voters share at least one voter.
 
-In a joint configuration both majorities must agree; an empty half restricts nothing.
+In a joint configuration both majorities must agree; an empty outgoing set is ignored.
 
 Source: PAPER 5.2, 5.3; THESIS 3.6, 4.3; etcd-io/raft quorum/.
 """
@@ -33,13 +33,13 @@ def majority(voters: int) -> int:
 
 
 def committed_index(matches: Iterable[Index]) -> Index:
-    """Return the largest index that a majority holds; `matches` has one index per voter."""
+    """Return the highest index stored on a majority; `matches` has one index per voter."""
     ordered = sorted(matches)
     return ordered[-majority(len(ordered))]
 
 
 def vote_result(granted: int, refused: int, voters: int) -> VoteResult:
-    """Decide an election by the numbers of distinct voters that granted and refused."""
+    """Return the result of an election, given the numbers of granted and refused votes."""
     needed = majority(voters)
     if granted >= needed:
         return VoteResult.WON
@@ -49,15 +49,15 @@ def vote_result(granted: int, refused: int, voters: int) -> VoteResult:
 
 
 def tally(votes: Mapping[RaftID, bool], membership: Membership) -> VoteResult:
-    """Decide an election: only voters count; in a joint configuration both halves must agree."""
-    result = _tally(votes, membership.voters)
+    """Return the result of an election. A joint configuration requires both majorities."""
+    result = _tally_voter_set(votes, membership.voters)
     if not membership.outgoing or result is VoteResult.LOST:
         return result
-    other = _tally(votes, membership.outgoing)
+    other = _tally_voter_set(votes, membership.outgoing)
     return result if other is VoteResult.WON else other
 
 
-def _tally(votes: Mapping[RaftID, bool], voters: tuple[RaftID, ...]) -> VoteResult:
-    answers = [votes[voter] for voter in voters if voter in votes]
-    granted = sum(answers)
-    return vote_result(granted, len(answers) - granted, len(voters))
+def _tally_voter_set(votes: Mapping[RaftID, bool], voters: tuple[RaftID, ...]) -> VoteResult:
+    cast_votes = [votes[voter] for voter in voters if voter in votes]
+    granted = sum(cast_votes)
+    return vote_result(granted, len(cast_votes) - granted, len(voters))

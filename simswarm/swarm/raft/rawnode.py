@@ -1,24 +1,25 @@
-"""The interface of one Raft member: ticks and messages in, batches of work out.
+"""`RawNode`, the application's interface to one Raft member.
 
-    tick() step(m) propose(d) ──> Raft ──> has_ready() ready() ──> owner: write, send, apply
+    tick() step(m) propose(d) ──> Raft ──> has_ready() ready() ──> caller: write, send, apply
                                     ^                                │
-                                    └──────── persisted(t, i) <──────┘ write ended
+                                    └──────── persisted(t, i) <──────┘ write completed
 
-The owner's loop, after every call:
+The application's loop, after every call:
 
     while node.has_ready():
         ready = node.ready()
         …write ready.entries, then .hard_state; send ready.messages; apply .committed…
 
 and `persisted(entries[-1].term, entries[-1].index)` for each batch with entries, in the order of
-the batches, when its write has ended.
+the batches, when its write has completed.
 
 Invariants:
-    I1. Every change leaves in exactly one batch, and the owner must carry out each batch it takes.
+    I1. Every change is returned in exactly one batch, and the application must process every batch.
     I2. `persisted` has no effect for an entry that has been overwritten in the meantime.
 
 Source: etcd-io/raft rawnode.go, doc.go.
-Not here: disk, network and state machine (`raftmember/consensus.py`).
+
+`raftmember/consensus.py` connects a `RawNode` to the disk, the network and a state machine.
 """
 
 from __future__ import annotations
@@ -46,7 +47,11 @@ from simswarm.swarm.raft.step import step
 
 
 class RawNode:
-    """A member of a Raft group, without any IO."""
+    """A member of a Raft group that performs no I/O, like etcd's `RawNode`.
+
+    The application drives the node with `tick`, `step` and `propose`. After each call it must
+    process `ready()` while `has_ready()` is True, and report completed writes with `persisted`.
+    """
 
     __slots__ = ("_soft", "_stored", "raft")
 
@@ -60,20 +65,22 @@ class RawNode:
         applied: Index = 0,
         snapshot: Snapshot | None = None,
     ) -> None:
-        """Create a member, from its disk's content if it isn't new.
+        """Create a new member, or restart one from its stored state.
 
         Args:
-            config: settings and members; validated here.
-            entropy: source of the random election timeouts.
-            hard_state: the last one stored.
-            entries: all stored entries from index 1 on; with a snapshot, from any index up to the
-                one after it.
-            applied: last index that the state machine already contains; it gets only later entries.
-            snapshot: the newest one stored. The state machine already contains it.
+            config: The member's configuration.
+            entropy: The source of randomized election timeouts.
+            hard_state: The last stored `HardState`, or None for a new member.
+            entries: All stored entries from index 1 on. With a snapshot, they may begin at any
+                index up to the one after the snapshot's.
+            applied: The last index that the state machine already contains. Only later entries are
+                returned to be applied.
+            snapshot: The latest stored snapshot. The application must load it into the state
+                machine.
 
         Raises:
-            InvalidSpec, Unsupported: the configuration can't work.
-            StorageCorrupt: the entries don't form a log.
+            InvalidSpec: The configuration is invalid.
+            StorageCorrupt: The entries don't form a valid log.
         """
         config.validate()
         stored = hard_state if hard_state is not None else HardState(0, 0, 0)
@@ -104,16 +111,28 @@ class RawNode:
             candidate.campaign(raft)
 
     def step(self, message: RaftMessage) -> None:
-        """Handle a message from a peer. Never raises, whatever the message contains."""
+        """Process a message from a peer. An invalid message is dropped, and never raises.
+
+        Args:
+            message: The received message.
+        """
         step(self.raft, message)
 
     def propose(self, data: bytes) -> Index | None:
-        """Append an entry if this member leads; return its index, or None. It may still get lost.
+        """Propose to append data to the log.
 
-        A leader refuses while it transfers leadership, after it has lost its vote, and when
-        `max_uncommitted_bytes` is reached.
+        An accepted proposal can still be lost in a leader change, so the application must wait for
+        the entry to be committed.
+
+        Args:
+            data: The command for the state machine. It must not be empty, which denotes a no-op.
+
+        Returns:
+            The index of the new entry, or None if the proposal is refused: this member is not the
+            leader, is transferring leadership, is no longer a voter, or has reached
+            `max_uncommitted_bytes`.
         """
-        assert data, "empty data is the no-op's"
+        assert data, "data must not be empty: empty entries are reserved for no-ops"
         raft = self.raft
         if raft.role is not Role.LEADER or raft.transferee or raft.steps_down_at:
             return None
@@ -122,54 +141,78 @@ class RawNode:
         return leader.append(raft, data)
 
     def propose_conf_change(self, change: ConfChange) -> Index | None:
-        """Append a change of membership; return its index, or None if it is refused.
+        """Propose a configuration change. It takes effect when a `Ready` returns it as committed.
 
-        The change comes into force when its entry is handed out to be applied.
+        Args:
+            change: The change to propose.
+
+        Returns:
+            The index of the new entry, or None if the change is refused. `conf_change_refusal`
+            returns the reason.
         """
         return reconfigure.propose(self.raft, change)
 
     def conf_change_refusal(self, change: ConfChange) -> str:
-        """Return why `propose_conf_change` would refuse this change; empty if it wouldn't."""
-        return reconfigure.refusal(self.raft, change)
+        """Return the reason why a change would be refused now, or "" if it would be accepted.
+
+        Args:
+            change: The change to check. It is not proposed.
+        """
+        return reconfigure.get_refusal_reason(self.raft, change)
 
     def step_down(self) -> None:
         """Become a follower without a leader, in the same term."""
         self.raft.become_follower(self.raft.term, NO_LEADER)
 
     def force_new_cluster(self) -> bool:
-        """Make this member the only one, after the majority is lost for good; False if it can't.
+        """Remove all other members without a quorum, to recover from the loss of a majority.
 
-        Entries that only the others have committed are lost. The others must learn nothing from
-        this member except that they are removed, for they may still form a majority of their own.
+        Entries that this member doesn't know to be committed are lost. The application must tell
+        the other members nothing except that they are removed, because they may still form a
+        majority of their own.
+
+        Returns:
+            True on success, or False if this member is not a voter or the configuration is joint.
         """
         return reconfigure.force_new_cluster(self.raft)
 
     def make_snapshot(self, data: bytes) -> Snapshot:
-        """Make a snapshot after the last entry handed out so far; `data` is the state machine then.
+        """Create a snapshot at the applied index, for followers that need compacted entries.
 
-        Followers that need compacted entries get the newest snapshot.
+        Args:
+            data: The serialized state machine, after applying every committed entry that `ready`
+                has returned so far.
+
+        Returns:
+            The snapshot, which the application must persist.
         """
         raft, log = self.raft, self.raft.log
-        assert log.applied > 0, "nothing was applied yet"
-        assert raft.pending_snapshot is None, "a leader's snapshot is to be loaded first"
+        assert log.applied > 0, "cannot snapshot before an entry is applied"
+        assert raft.pending_snapshot is None, "the leader's pending snapshot must be loaded first"
         term = log.term_at(log.applied)
         assert term is not None
         raft.snapshot = Snapshot(log.applied, term, raft.membership, data)
         return raft.snapshot
 
     def keep_snapshot(self, snapshot: Snapshot) -> None:
-        """Use a snapshot that the owner has built itself, at an entry handed out earlier.
+        """Register a snapshot, to be sent to followers that need compacted log entries.
 
-        Followers that need compacted entries get this one from now on. Ignored if it is older than
-        the current snapshot.
+        Args:
+            snapshot: A snapshot at an applied index. It is ignored unless it is newer than the
+                current snapshot.
         """
         raft = self.raft
-        assert snapshot.index <= raft.log.applied, "only what is applied is in a snapshot"
+        assert snapshot.index <= raft.log.applied, "a snapshot cannot exceed the applied index"
         if raft.snapshot is None or snapshot.index > raft.snapshot.index:
             raft.snapshot = snapshot
 
     def compact(self, index: Index) -> None:
-        """Remove entries up to `index` from memory, as far as the newest snapshot covers them."""
+        """Discard log entries from memory.
+
+        Args:
+            index: The last index to discard. Entries that the latest snapshot doesn't cover are
+                kept.
+        """
         raft = self.raft
         if raft.snapshot is not None:
             index = min(index, raft.snapshot.index)
@@ -177,15 +220,27 @@ class RawNode:
                 raft.log.compact(index)
 
     def report_snapshot(self, peer: RaftID, *, arrived: bool) -> None:
-        """Report that a snapshot was delivered to this peer's host, or could not be."""
+        """Report the result of sending a snapshot, so that the leader resumes probing the peer.
+
+        Args:
+            peer: The id of the follower.
+            arrived: True if the snapshot was delivered, False if the transfer failed.
+        """
         if self.raft.role is Role.LEADER and peer in self.raft.peers:
             leader.report_snapshot(self.raft, peer, arrived)
 
     def transfer_leadership(self, target: RaftID) -> bool:
-        """Begin to transfer leadership to another member; False if that is impossible.
+        """Start to transfer leadership to another voter.
 
-        Proposals are refused until another member leads or an election timeout has passed. A second
-        call replaces the target; a transfer to this member itself changes nothing.
+        Proposals are refused until another member becomes leader or an election timeout has passed.
+        A second call replaces the target.
+
+        Args:
+            target: The id of the next leader. This member's own id has no effect.
+
+        Returns:
+            False if this member is not the leader, or if `target` is another member that is not a
+            voter; otherwise True.
         """
         raft = self.raft
         if raft.role is not Role.LEADER:
@@ -198,33 +253,45 @@ class RawNode:
         return True
 
     def read_index(self, request: int) -> bool:
-        """Begin a linearizable read; False if no leader is known.
+        """Start a linearizable read. The result is a `ReadState` in a later `Ready`.
 
-        The answer is a `ReadState` with this number. Never use a number twice, not even after a
-        restart: an old answer may still be on its way. An answer that the network loses never
-        comes, so the owner needs a timeout.
+        The request or its response may be lost without notice, so the application needs a timeout.
+
+        Args:
+            request: An id for the read. Never reuse an id, even after a restart, because an old
+                response may still be in flight.
+
+        Returns:
+            True if the read was started, or False if no leader is known.
         """
         return reads.start_read(self.raft, request)
 
     @property
     def has_lease(self) -> bool:
-        """True if this leader can answer reads without asking a majority."""
+        """True if this member is a leader that can serve reads without contacting a quorum."""
         return reads.has_lease(self.raft)
 
     def report_missed_ticks(self, ticks: int) -> None:
-        """Report ticks that were due but never came, because the process was suspended.
+        """Report ticks that were skipped because the process was suspended.
 
-        With lease reads, the owner must report them before it does anything else.
+        With lease reads, the application must call this before any other method after a pause,
+        because the lease may have expired in the meantime.
+
+        Args:
+            ticks: The number of skipped ticks.
         """
         self.raft.reads.missed_ticks += ticks
 
     def forget_leader(self) -> bool:
-        """Forget the leader, which the owner knows to be gone; False if that changes nothing.
+        """Forget the current leader, because the application has detected that it is down.
 
-        A follower that hears a leader refuses pre-votes. After this call it grants them at once
-        instead of after its election timeout. If the leader is alive after all, the follower
-        accepts its next message as before. Refused with lease reads: this member may have granted a
-        lease.
+        A follower with an active leader rejects pre-votes. After this call it grants them
+        immediately instead of after its election timeout. If the leader is alive after all, the
+        follower accepts its next message as before.
+
+        Returns:
+            True if the leader was forgotten. False if this member is the leader or has no leader,
+            or if lease reads are enabled, because this member may have granted a lease.
         """
         raft = self.raft
         if raft.role is Role.LEADER or raft.leader == NO_LEADER or raft.uses_leases:
@@ -233,19 +300,31 @@ class RawNode:
         return True
 
     def report_unreachable(self, peer: RaftID) -> None:
-        """Report that messages to this peer were lost: a leader goes back to probing it."""
+        """Report that messages to a peer were lost, so that the leader resumes probing it.
+
+        Args:
+            peer: The id of the unreachable member.
+        """
         if self.raft.role is Role.LEADER and peer in self.raft.peers:
             leader.report_unreachable(self.raft, peer)
 
     def persisted(self, term: Term, index: Index) -> None:
-        """Report that the write that ended with this entry, and all before it, are durable."""
+        """Report that the entries of a `Ready` batch, and all earlier writes, are durable.
+
+        Call this once for each `Ready` that has entries or a snapshot, in the order of the batches.
+        A leader counts its own entries toward a quorum only after this call.
+
+        Args:
+            term: The term of the last entry written or, without entries, of the snapshot.
+            index: The index of that entry or snapshot.
+        """
         raft = self.raft
         raft.log.on_persisted(term, index)
         if raft.role is Role.LEADER:
             leader.on_persisted(raft)
 
     def has_ready(self) -> bool:
-        """True if there is work for the owner."""
+        """Return True if `ready` has work for the application."""
         raft = self.raft
         if raft.messages or raft.append_due:
             return True
@@ -253,11 +332,11 @@ class RawNode:
         return (
             log.applied != log.committed
             or log.submitted_index != log.last_index
-            or raft.rare_output_due
-            or self._is_state_new()
+            or raft.needs_slow_path
+            or self._has_state_changed()
         )
 
-    def _is_state_new(self) -> bool:
+    def _has_state_changed(self) -> bool:
         raft, stored = self.raft, self._stored
         return (
             raft.term != stored.term
@@ -267,40 +346,40 @@ class RawNode:
         )
 
     def ready(self) -> Ready:
-        """Return all pending work as one batch."""
+        """Return the pending work as one batch, which the application must process completely."""
         raft = self.raft
         log = raft.log
-        snapshot = self._prepare_rare_output() if raft.rare_output_due else None
+        snapshot = self._run_slow_path() if raft.needs_slow_path else None
         committed: tuple[Entry, ...] = ()
         if log.applied != log.committed:
             committed = log.take_committed(raft.config.max_apply_bytes)
-            if raft.watches_entries:
-                self._watch(committed)
+            if raft.inspects_entries:
+                self._on_entries_committed(committed)
         if raft.append_due:
             # Applying these entries may lead to a proposal at once, which can then carry the commit
             # index: hold it back until the next batch.
-            leader.replicate(raft, tell_commit=not committed)
+            leader.replicate(raft, send_commit=not committed)
         entries = log.take_unwritten()
         messages, raft.messages = tuple(raft.messages), []
         hard_state, soft = self._take_hard_state(entries), self._take_soft_state()
-        if raft.rare_output_due or (raft.holds_reads and committed):
-            raft.rare_output_due = False
-            states = reads.take_results(raft)
+        if raft.needs_slow_path or (raft.has_confirmed_reads and committed):
+            raft.needs_slow_path = False
+            states = reads.take_finished_reads(raft)
             return Ready(hard_state, entries, messages, committed, soft, snapshot, states)
         return Ready(hard_state, entries, messages, committed, soft)
 
-    def _watch(self, committed: tuple[Entry, ...]) -> None:
+    def _on_entries_committed(self, committed: tuple[Entry, ...]) -> None:
         raft = self.raft
         if raft.config.max_uncommitted_bytes:
             raft.unapplied_bytes -= sum(len(entry.data) for entry in committed)
         if raft.config.dynamic:
             reconfigure.apply(raft, committed)
 
-    def _prepare_rare_output(self) -> Snapshot | None:
+    def _run_slow_path(self) -> Snapshot | None:
         raft = self.raft
         reconfigure.leave_joint(raft)
         if raft.role is Role.LEADER:
-            reads.serve(raft)
+            reads.confirm_waiting_reads(raft)
         snapshot, raft.pending_snapshot = raft.pending_snapshot, None
         if snapshot is not None:
             raft.log.submit_snapshot(snapshot)
@@ -325,6 +404,6 @@ class RawNode:
         return None if self._soft == before else self._soft
 
     def check_invariants(self) -> None:
-        """Assert everything that must hold between two calls."""
+        """Assert the invariants that must hold between calls."""
         self.raft.check_invariants()
         assert self.raft.term >= self._stored.term

@@ -1,35 +1,36 @@
 """Linearizable reads without an entry in the log: ReadIndex, and leases.
 
-    request ──> leader: commit index, and a round of probes ──> majority answers ──> read index
+    request ──> leader: commit index, and a round of probes ──> majority replies ──> read index
                 (or, within a lease, no round)                                        │
-    answer  <── state machine has applied that far  <─────────────────────────────────┘
+    result  <── state machine has applied that far  <─────────────────────────────────┘
 
-Members that still follow the leader answer the probe. A majority of answers to a round that began
-after the request proves that no other leader had committed anything by then.
+Members that still follow the leader respond to the probe. A quorum of responses to a round that
+began after the request proves that no other leader had committed anything by then.
 
-A lease saves the round. A member that answers a probe won't vote for another for `election_ticks`
-of its own ticks (with lease reads also after a restart, and whatever term it hears of). So a leader
-has a lease for that long after a round that a majority answered, counted from the moment before it
-sent the probes.
+A lease avoids the round trip. A member that acknowledges a probe won't vote for another member
+for `election_ticks` of its own ticks (with lease reads also after a restart, and in any term). So a
+leader has a lease for that long after a round that a quorum acknowledged, counted from the moment
+before it sent the probes.
 
   Assumption about clocks: the ticks of any two members differ in length by at most `drift_percent`,
-  and a leader's owner reports missed ticks (`RawNode.report_missed_ticks`) before it asks.
+  and a leader's application reports missed ticks (`RawNode.report_missed_ticks`) before a read.
 
 Invariants:
     I1. A read index is a commit index of a leader that has committed an entry of its own term.
-    I2. A round counts answers to itself and to later rounds, by voters, in both halves if joint.
-    I3. A read is answered when its index is applied here, or with None if it failed.
+    I2. A round counts responses to itself and to later rounds, by voters, in both halves if joint.
+    I3. A read completes when its index is applied locally, or with None if it failed.
     I4. There is no lease once a transfer has begun, nor between a change of membership and the
         first confirmed round that began after it.
 
 Source: THESIS 6.4; etcd-io/raft read_only.go (ReadOnlySafe, ReadOnlyLeaseBased).
-Not here: the choice of the member that a client asks, and the client's timeout.
+
+Clients choose which member to ask, and implement their own timeouts.
 """
 
 from __future__ import annotations
 
 from simswarm.swarm.raft import quorum
-from simswarm.swarm.raft.follower import hear_leader
+from simswarm.swarm.raft.follower import record_leader_contact
 from simswarm.swarm.raft.messages import (
     NO_LEADER,
     Index,
@@ -43,41 +44,41 @@ from simswarm.swarm.raft.ready import NO_LEASE, PendingRead, ReadState, Role, Ro
 
 
 def start_read(raft: Raft, request: int) -> bool:
-    """Start a read; False if this member knows no leader."""
+    """Start a linearizable read; return False if no leader is known."""
     if raft.role is Role.LEADER:
-        _take(raft, PendingRead(raft.id, request))
+        _accept_read(raft, PendingRead(raft.id, request))
         return True
     if raft.leader == NO_LEADER:
         return False
     raft.reads.forwarded.append(request)
-    raft.reads_busy = True
+    raft.reads_active = True
     raft.send(ReadRequest(raft.term, raft.id, raft.leader, request))
     return True
 
 
 def has_lease(raft: Raft) -> bool:
-    """True if this leader can answer without a round."""
+    """Return True if this member is a leader that can serve reads without a round of probes."""
     config = raft.config
     if not config.lease_reads or raft.role is not Role.LEADER or raft.sent_timeout_now:
         return False
-    # One tick less for the part of the follower's tick that had passed when it heard the probe, and
+    # One tick less for the part of the follower's tick that had passed when the probe arrived, and
     # one for the part of the leader's current tick that has passed.
-    good_for = (config.election_ticks - 1) * 100 // (100 + config.drift_percent) - 1
-    return _clock(raft) - raft.reads.lease_from <= good_for
+    lease_ticks = (config.election_ticks - 1) * 100 // (100 + config.drift_percent) - 1
+    return _get_elapsed_ticks(raft) - raft.reads.lease_from <= lease_ticks
 
 
 def on_request(raft: Raft, message: ReadRequest) -> None:
-    """Take a read that a follower forwards."""
-    _take(raft, PendingRead(message.source, message.request))
+    """Handle a read request that a follower forwarded to this leader."""
+    _accept_read(raft, PendingRead(message.source, message.request))
 
 
 def refuse_request(raft: Raft, message: ReadRequest) -> None:
-    """Answer that this member isn't the leader."""
+    """Reject a read request because this member isn't the leader."""
     raft.send(ReadReply(raft.term, raft.id, message.source, message.request, 0))
 
 
 def on_reply(raft: Raft, message: ReadReply) -> None:
-    """Take the leader's answer to a forwarded read."""
+    """Handle the leader's response to a forwarded read."""
     reads = raft.reads
     if message.request not in reads.forwarded:
         return
@@ -86,31 +87,34 @@ def on_reply(raft: Raft, message: ReadReply) -> None:
         reads.confirmed.append((message.index, message.request))
     else:
         reads.failed.append(message.request)
-    raft.rare_output_due = True
+    raft.needs_slow_path = True
 
 
 def on_probe(raft: Raft, message: ReadProbe) -> None:
-    """Confirm to the leader of this term that this member still follows it."""
-    hear_leader(raft, message.source)
+    """Respond to a read probe, confirming that this member still follows the leader."""
+    record_leader_contact(raft, message.source)
     # Like heartbeats, this needn't wait for the disk: a vote sent earlier is already durable, and a
-    # later one is a separate matter.
+    # later vote doesn't invalidate this response.
     raft.send(ReadProbeReply(raft.term, raft.id, message.source, message.round))
 
 
 def on_probe_reply(raft: Raft, message: ReadProbeReply) -> None:
-    """Count a follower's answer to a round of probes."""
+    """Count a follower's response to a round of probes."""
     progress = raft.progress[message.source]
-    progress.heard = raft.ticks
+    progress.last_contact = raft.ticks
     if progress.read_round < message.round <= raft.reads.number:
         progress.read_round = message.round
-        _confirm(raft)
+        _complete_confirmed_reads(raft)
 
 
 def on_heartbeat_due(raft: Raft) -> None:
-    """Renew the lease, or probe again the members that haven't answered; once per heartbeat."""
+    """Renew the leader's read lease, or resend unacknowledged read probes.
+
+    Called once per heartbeat interval.
+    """
     reads = raft.reads
     if raft.config.lease_reads:
-        _begin_round(raft)
+        _begin_probe_round(raft)
     elif reads.rounds:
         _send_probes(raft)
 
@@ -119,53 +123,56 @@ def on_members_changed(raft: Raft) -> None:
     """End the lease, because the members that granted it may no longer be a majority."""
     reads = raft.reads
     reads.lease_from = NO_LEASE
-    reads.void_up_to = reads.number
-    _confirm(raft)
+    reads.last_revoked_round = reads.number
+    _complete_confirmed_reads(raft)
 
 
-def serve(raft: Raft) -> None:
-    """Begin a round for the waiting reads, if this leader knows the commit index."""
-    if raft.reads.waiting and _knows_commit(raft):
-        _begin_round(raft)
+def confirm_waiting_reads(raft: Raft) -> None:
+    """Start a round of leadership confirmation for the pending linearizable reads.
+
+    The reads keep waiting until this leader has committed an entry in its current term.
+    """
+    if raft.reads.waiting and _has_committed_in_term(raft):
+        _begin_probe_round(raft)
 
 
-def take_results(raft: Raft) -> tuple[ReadState, ...]:
-    """Return the reads that can be answered now: their index is applied, or they have failed."""
+def take_finished_reads(raft: Raft) -> tuple[ReadState, ...]:
+    """Remove and return the reads that have failed or whose read index has been applied."""
     reads, applied = raft.reads, raft.log.applied
     results = [ReadState(request, None) for request in reads.failed]
     results += [ReadState(request, index) for index, request in reads.confirmed if index <= applied]
     reads.failed = []
-    reads.confirmed = [held for held in reads.confirmed if held[0] > applied]
-    raft.holds_reads = bool(reads.confirmed)
+    reads.confirmed = [read for read in reads.confirmed if read[0] > applied]
+    raft.has_confirmed_reads = bool(reads.confirmed)
     return tuple(results)
 
 
-def _take(raft: Raft, read: PendingRead) -> None:
-    if has_lease(raft) and _knows_commit(raft):
-        _answer(raft, read, raft.log.committed)
+def _accept_read(raft: Raft, read: PendingRead) -> None:
+    if has_lease(raft) and _has_committed_in_term(raft):
+        _send_read_index(raft, read, raft.log.committed)
         return
     raft.reads.waiting.append(read)
-    raft.reads_busy = raft.rare_output_due = True
+    raft.reads_active = raft.needs_slow_path = True
 
 
-def _knows_commit(raft: Raft) -> bool:
-    """True if this leader has committed an entry of its term.
+def _has_committed_in_term(raft: Raft) -> bool:
+    """Return True if this leader has committed an entry in its current term.
 
-    Only then does it know what its predecessors committed.
+    Until then, its commit index may be lower than that of a previous leader.
     """
     return raft.log.term_at(raft.log.committed) == raft.term
 
 
-def _begin_round(raft: Raft) -> None:
+def _begin_probe_round(raft: Raft) -> None:
     reads = raft.reads
     pending: tuple[PendingRead, ...] = ()
-    if _knows_commit(raft):
+    if _has_committed_in_term(raft):
         pending, reads.waiting = tuple(reads.waiting), []
     reads.number += 1
-    reads.rounds.append(Round(reads.number, raft.log.committed, _clock(raft), pending))
+    reads.rounds.append(Round(reads.number, raft.log.committed, _get_elapsed_ticks(raft), pending))
     raft.progress[raft.id].read_round = reads.number
     _send_probes(raft)
-    _confirm(raft)
+    _complete_confirmed_reads(raft)
 
 
 def _send_probes(raft: Raft) -> None:
@@ -175,28 +182,28 @@ def _send_probes(raft: Raft) -> None:
             raft.send(ReadProbe(raft.term, raft.id, peer, number))
 
 
-def _confirm(raft: Raft) -> None:
-    """Answer the reads of all rounds that a majority has answered."""
-    number = quorum.committed_index([seen.read_round for seen in raft.voting])
+def _complete_confirmed_reads(raft: Raft) -> None:
+    """Complete the reads of all rounds that a quorum has acknowledged."""
+    number = quorum.committed_index([voter.read_round for voter in raft.voting])
     if raft.outgoing_voting:
-        other = quorum.committed_index([seen.read_round for seen in raft.outgoing_voting])
+        other = quorum.committed_index([voter.read_round for voter in raft.outgoing_voting])
         number = min(number, other)
     reads = raft.reads
     while reads.rounds and reads.rounds[0].number <= number:
-        done = reads.rounds.popleft()
-        if done.number > reads.void_up_to:
-            reads.lease_from = done.began
-        for read in done.pending:
-            _answer(raft, read, done.index)
+        confirmed_round = reads.rounds.popleft()
+        if confirmed_round.number > reads.last_revoked_round:
+            reads.lease_from = confirmed_round.began
+        for read in confirmed_round.pending:
+            _send_read_index(raft, read, confirmed_round.index)
 
 
-def _answer(raft: Raft, read: PendingRead, index: Index) -> None:
+def _send_read_index(raft: Raft, read: PendingRead, index: Index) -> None:
     if read.source == raft.id:
         raft.reads.confirmed.append((index, read.request))
-        raft.rare_output_due = True
+        raft.needs_slow_path = True
     else:
         raft.send(ReadReply(raft.term, raft.id, read.source, read.request, index))
 
 
-def _clock(raft: Raft) -> int:
+def _get_elapsed_ticks(raft: Raft) -> int:
     return raft.ticks + raft.reads.missed_ticks

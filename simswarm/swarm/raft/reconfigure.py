@@ -1,8 +1,8 @@
-"""Changes of membership: when a leader may propose one, and its effects when it is applied.
+"""Raft membership changes: the conditions for proposing one, and the effects of applying it.
 
-    propose ──> entry ──> committed ──> applied: in force ──┬─> joint: the leader proposes to leave
+    propose ──> entry ──> committed ──> applied: active ────┬─> joint: the leader proposes to leave
                                                             ├─> newcomers are probed
-                                                            └─> a leader without a vote leaves
+                                                            └─> a removed leader steps down
 
 A leader that has applied its own removal (or demotion) stays until the remaining members have
 committed one more, empty entry. By then they know that the change is committed, and can elect the
@@ -16,13 +16,14 @@ Invariants:
     I2. A member that is removed is sent the commit index of its removal, if it can be reached.
     I3. A joint configuration with `auto_leave` is left, whichever member leads when it is applied.
 
-`force_new_cluster` is the only exception to these rules: when a majority is lost for good, an
+`force_new_cluster` is the only exception to these rules: when a majority is lost permanently, an
 operator declares one member's log to be the group's.
 
 Source: THESIS 4; https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E; etcd-io/raft raft.go
 (applyConfChange, switchToConfig); swarmkit manager/state/raft/storage.go (loadAndStart), for
 `force_new_cluster`.
-Not here: the configurations themselves (`membership`).
+
+The resulting configurations are computed in `membership.py`.
 """
 
 from __future__ import annotations
@@ -38,8 +39,8 @@ from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.ready import Role
 
 
-def refusal(raft: Raft, wanted: ConfChange) -> str:
-    """Return why this member can't propose the change now; empty if it can."""
+def get_refusal_reason(raft: Raft, change: ConfChange) -> str:
+    """Return the reason why this member can't propose the change now, or "" if it can."""
     if not raft.config.dynamic:
         return "raft: the membership of this group is fixed"
     if raft.role is not Role.LEADER:
@@ -53,17 +54,17 @@ def refusal(raft: Raft, wanted: ConfChange) -> str:
     if raft.pending_change > raft.log.applied:
         return "raft: another change may be under way"
     try:
-        members.change(raft.membership, wanted)
+        members.change(raft.membership, change)
     except InvalidSpec as error:
         return error.message
     return ""
 
 
-def propose(raft: Raft, wanted: ConfChange) -> Index | None:
-    """Append a change to this leader's log; None if it is refused."""
-    if refusal(raft, wanted):
+def propose(raft: Raft, change: ConfChange) -> Index | None:
+    """Append a change to the leader's log and return its index, or None if it is refused."""
+    if get_refusal_reason(raft, change):
         return None
-    data = members.encode_change(wanted)
+    data = members.encode_change(change)
     index = leader.append(raft, data, EntryKind.CONFIG)
     raft.unapplied_bytes += len(data)
     raft.pending_change = index
@@ -71,24 +72,26 @@ def propose(raft: Raft, wanted: ConfChange) -> Index | None:
 
 
 def apply(raft: Raft, committed: Sequence[Entry]) -> None:
-    """Put the changes among these entries in force, as the owner applies them."""
+    """Apply the configuration changes that newly committed entries contain."""
     for entry in committed:
         if entry.kind is EntryKind.CONFIG:
-            after = outcome(raft, raft.membership, entry)
+            after = compute_next_config(raft, raft.membership, entry)
             if after is not None:
-                _put_in_force(raft, after)
+                _switch_to_config(raft, after)
     leave_joint(raft)
     if not raft.is_voter and raft.role is Role.LEADER and raft.log.applied >= raft.steps_down_at:
-        leader.replicate(raft, tell_commit=True)
+        leader.replicate(raft, send_commit=True)
         raft.become_follower(raft.term, NO_LEADER)
 
 
 def force_new_cluster(raft: Raft) -> bool:
-    """Make this member the only one, without a quorum; False if it has no vote.
+    """Make this member the only member of the group, without requiring a quorum.
 
-    Committed entries stay, the rest of its log is removed, and so are all other members. One entry
-    removes one member, so that a restart never finds a configuration in between. The entries are
-    committed by the write that stores them.
+    Return False if this member isn't a voter, or if the configuration is joint.
+
+    Committed entries are kept, and the rest of the log is discarded. Each member is removed by an
+    entry of its own, so that a restart never finds a joint configuration. These entries count as
+    committed as soon as they are written.
     """
     membership, log = raft.membership, raft.log
     if not raft.is_voter or membership.outgoing:
@@ -109,14 +112,14 @@ def recover(raft: Raft) -> None:
     base = raft.snapshot.index if raft.snapshot is not None else 0
     for entry in log.entries(max(base, log.compacted_index) + 1, log.applied):
         if entry.kind is EntryKind.CONFIG:
-            after = outcome(raft, raft.membership, entry)
+            after = compute_next_config(raft, raft.membership, entry)
             if after is not None:
                 raft.adopt(after)
     log.commit_proven_changes()
 
 
-def outcome(raft: Raft, before: Membership, entry: Entry) -> Membership | None:
-    """Return the configuration after an entry; None if it changes nothing."""
+def compute_next_config(raft: Raft, before: Membership, entry: Entry) -> Membership | None:
+    """Return the configuration after a `CONFIG` entry, or None if the entry is invalid."""
     try:
         return members.change(before, members.decode_change(entry.data))
     except InvalidSpec:
@@ -133,11 +136,11 @@ def leave_joint(raft: Raft) -> None:
         propose(raft, members.LEAVE)
 
 
-def _put_in_force(raft: Raft, after: Membership) -> None:
+def _switch_to_config(raft: Raft, after: Membership) -> None:
     leads = raft.role is Role.LEADER
     if leads:
-        # Removed members won't hear from this leader any more: a last append tells them why.
-        leader.replicate(raft, tell_commit=True)
+        # Removed members get no further messages, so send them the commit index of their removal.
+        leader.replicate(raft, send_commit=True)
     raft.adopt(after)
     if not leads:
         return

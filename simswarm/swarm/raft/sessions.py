@@ -1,21 +1,22 @@
-"""Client sessions in the state machine: a command that arrives twice takes effect once.
+"""Client sessions for the state machine, which deduplicate retried commands.
 
     entry: open                  open(index, stamp)          the session's id: the entry's index
     entry: (session, n, command) check(session, n, stamp)  ─┬─> FRESH     apply it and record(reply)
-                                                           ├─> REPEATED  answer with the old reply
+                                                           ├─> REPEATED  return the cached reply
                                                            └─> EXPIRED, STALE  an error, not applied
 
-A client numbers its commands 1, 2, 3 … and has one under way at a time; it repeats a command with
-the same number until it is answered. Time comes from the leaders' stamps on entries, never from a
-member's own clock, so all members expire the same sessions at the same entry.
+A client numbers its commands 1, 2, 3 … and has one in flight at a time; it retries a command with
+the same number until it gets a reply. Time comes from the leaders' timestamps on entries, never
+from a member's own clock, so all members expire the same sessions at the same entry.
 
 Invariants:
     I1. The table depends only on the applied entries, so it belongs in every snapshot.
-    I2. Its clock never goes back, whatever a new leader stamps.
+    I2. Its clock never goes back, even if a new leader's clock is behind.
     I3. A command of a session that has ended is refused, never applied again.
 
 Source: THESIS 6.3.
-Not here: clients, and the meaning of commands.
+
+Clients and the meaning of commands are left to the application.
 """
 
 from __future__ import annotations
@@ -27,16 +28,16 @@ from simswarm.swarm.raft.messages import Index
 
 
 class Verdict(IntEnum):
-    """The right treatment of a client's command."""
+    """The result of checking a client's command against its session."""
 
     FRESH = 0
-    """Apply it and record its reply."""
+    """A new command: apply it and record its reply."""
     REPEATED = 1
-    """It was applied: repeat the recorded reply."""
+    """A duplicate of the last applied command: return the recorded reply."""
     EXPIRED = 2
     """The session doesn't exist (any more): it is unknown whether the command was applied."""
     STALE = 3
-    """The client has sent a later command since, so it doesn't wait for this one."""
+    """An outdated command: the client has already sent a later command."""
 
 
 class Session(Value, frozen=True):
@@ -44,13 +45,13 @@ class Session(Value, frozen=True):
 
     id: Index
     used: int
-    """The stamp of the last entry that used the session."""
+    """The timestamp of the last entry that used the session."""
     number: int = 0
     reply: bytes = b""
 
 
 class SessionSnapshot(Value, frozen=True):
-    """The whole table, for a snapshot."""
+    """The serializable content of a `SessionTable`."""
 
     clock: int
     sessions: tuple[Session, ...]
@@ -78,10 +79,10 @@ class SessionTable:
         return len(self._sessions)
 
     def open(self, index: Index, stamp: int) -> Index:
-        """Open a session for an entry, and return its id: the entry's index."""
-        self._advance(stamp)
+        """Open a client session, and return its id, which is the log index `index`."""
+        self._expire_sessions(stamp)
         while len(self._sessions) >= self._limit:
-            self._drop_oldest()
+            self._drop_oldest_session()
         self._sessions[index] = Session(index, self._clock)
         return index
 
@@ -90,8 +91,11 @@ class SessionTable:
         self._sessions.pop(session, None)
 
     def check(self, session: Index, number: int, stamp: int) -> tuple[Verdict, bytes]:
-        """Return how to treat a command, and its reply if it was already applied."""
-        self._advance(stamp)
+        """Classify a client's command as new, duplicate, stale or from an expired session.
+
+        Return the verdict, and the recorded reply if the command was already applied.
+        """
+        self._expire_sessions(stamp)
         known = self._sessions.pop(session, None)
         if known is None:
             return Verdict.EXPIRED, b""
@@ -117,13 +121,13 @@ class SessionTable:
         self._clock = snapshot.clock
         self._sessions = {session.id: session for session in snapshot.sessions}
 
-    def _advance(self, stamp: int) -> None:
+    def _expire_sessions(self, stamp: int) -> None:
         self._clock = max(self._clock, stamp)
         while self._sessions:
             oldest = next(iter(self._sessions.values()))
             if self._clock - oldest.used <= self._lifetime:
                 return
-            self._drop_oldest()
+            self._drop_oldest_session()
 
-    def _drop_oldest(self) -> None:
+    def _drop_oldest_session(self) -> None:
         del self._sessions[next(iter(self._sessions))]

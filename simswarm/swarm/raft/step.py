@@ -1,4 +1,4 @@
-"""Handle a message's term, then its content by the rules of the role.
+"""Dispatch an incoming Raft message: check its term, then call the handler for the current role.
 
     larger term    adopt it and follow; but a vote request within a leader's lease is ignored,
                    and a pre-vote (asked or granted) changes no term
@@ -6,7 +6,7 @@
     same term      the table below
 
 Invariants:
-    I1. No message makes this raise: what no correct member sends is dropped and counted.
+    I1. No message causes an exception: invalid messages are dropped and counted.
 
 Source: PAPER figure 2 (rules for all servers), section 6; THESIS 9.6; etcd-io/raft raft.go (Step).
 """
@@ -39,12 +39,12 @@ from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.ready import Role
 
 TERM_LIMIT = 1 << 60
-"""No real term comes near this; a larger one is invalid, and adding to it could overflow."""
+"""The upper bound for valid terms, which prevents overflow. No real term comes close to it."""
 
 FROM_LEADER = AppendEntries | LeaderHeartbeat | InstallSnapshot | ReadProbe
-"""Messages that only the leader of a term sends in it."""
-FROM_STRANGERS = (*get_args(FROM_LEADER), PreVote, RequestVote, TimeoutNow)
-"""Messages accepted from unknown members, where membership can change."""
+"""The message types that only a leader sends."""
+FROM_UNKNOWN_MEMBERS = (*get_args(FROM_LEADER), PreVote, RequestVote, TimeoutNow)
+"""The messages that are accepted from unknown members if membership is dynamic."""
 
 Rule = Callable[[Raft, Any], None]
 
@@ -83,17 +83,17 @@ RULES: Mapping[Role, Mapping[type, Rule]] = {
     },
 }
 """The messages that each role handles in its own term. A candidate also follows the leader of its
-term when it hears from it; all other messages are outdated and dropped."""
+term on its first message; all other messages are outdated and dropped."""
 
 
 def step(raft: Raft, message: RaftMessage) -> None:
     """Handle one message from a peer."""
-    is_known = message.source in raft.peers or _may_be_new(raft, message)
+    is_known = message.source in raft.peers or _may_be_new_member(raft, message)
     if message.target != raft.id or not is_known:
         raft.ignored += 1
         return
     if message.term < raft.term:
-        _on_smaller_term(raft, message)
+        _on_stale_term_message(raft, message)
         return
     if message.term > raft.term and not _adopt_term(raft, message):
         return
@@ -106,14 +106,17 @@ def step(raft: Raft, message: RaftMessage) -> None:
         RULES[Role.FOLLOWER][type(message)](raft, message)
 
 
-def _may_be_new(raft: Raft, message: RaftMessage) -> bool:
-    """True if the sender may have been added by an entry that isn't applied here yet."""
-    stranger = message.source not in (raft.id, NO_LEADER)
-    return raft.config.dynamic and stranger and isinstance(message, FROM_STRANGERS)
+def _may_be_new_member(raft: Raft, message: RaftMessage) -> bool:
+    """Return True if the sender may have been added by an entry that isn't applied here yet."""
+    is_valid_id = message.source not in (raft.id, NO_LEADER)
+    return raft.config.dynamic and is_valid_id and isinstance(message, FROM_UNKNOWN_MEMBERS)
 
 
 def _adopt_term(raft: Raft, message: RaftMessage) -> bool:
-    """Enter a larger term as follower; False if the message is to be ignored instead."""
+    """Become a follower in the higher term of a received message.
+
+    Return False if the message must not be processed further.
+    """
     if message.term > TERM_LIMIT:
         raft.ignored += 1
         return False
@@ -130,10 +133,10 @@ def _adopt_term(raft: Raft, message: RaftMessage) -> bool:
     return True
 
 
-def _on_smaller_term(raft: Raft, message: RaftMessage) -> None:
-    # Candidates with an old term need no answer: their next term will be high enough. But a
-    # pre-candidate doesn't raise its term, so it would ask for ever. And where followers ignore
-    # vote requests, a member whose term is ahead can only return if the leader hears of that term.
+def _on_stale_term_message(raft: Raft, message: RaftMessage) -> None:
+    # A candidate with a stale term needs no response, because it keeps incrementing its term. A
+    # pre-candidate doesn't, so it would retry forever. And if followers ignore vote requests, a
+    # member whose term is ahead can only rejoin once the leader learns of that term.
     if isinstance(message, PreVote):
         candidate.on_pre_vote(raft, message)
         return

@@ -1,4 +1,4 @@
-"""One member of a Raft group: runs Raft's clock, writes log and snapshots, and sends messages.
+"""Runs one Raft member: drives its clock, persists its log and snapshots, and sends messages.
 
     inputs ──> RawNode ──Ready──> 1. load   a leader's snapshot         (the state machine)
                   ^               2. Write  snapshot, entries, state    (snapshotter, wal)
@@ -16,15 +16,15 @@ Invariants:
         for the next Ready of the same call.
     I3. Nothing is written or sent before the keys of a new disk are durable.
     I4. The state machine gets every committed entry once and in order, or a snapshot in place of
-        the entries that it lacks.
+        the entries that it is missing.
     I5. Log entries after a leader's snapshot, and messages that depend on them, wait until the
         snapshot is durable.
-    I6. A removed member stops, whether it applied its removal or another member told it.
+    I6. A removed member stops, whether it applied its removal or another member notified it.
 
 Source: swarmkit manager/state/raft/raft.go (Run).
-Not here: Raft itself (`raft/`), the log's files (`wal.py`), keys (`keys.py`), snapshots
-(`snapshots.py`), the members' addresses (`group.py`), a manager's proposals
-(`manager/replica.py`).
+
+The algorithm is in `raft/`, the log files in `wal.py`, encryption keys in `keys.py`, snapshots in
+`snapshots.py`, member addresses in `group.py`, and a manager's proposals in `manager/replica.py`.
 """
 
 from __future__ import annotations
@@ -57,12 +57,12 @@ from simswarm.swarm.raft.membership import ConfChange, decode_change
 from simswarm.swarm.raftmember.group import (
     CHANNELS,
     Capture,
-    ConsensusOwner,
+    ConsensusListener,
     Group,
     GroupSettings,
     StateMachine,
-    decode_content,
-    differences,
+    decode_snapshot_content,
+    diff_memberships,
     encode_members,
 )
 from simswarm.swarm.raftmember.keys import KEYS_OWNER, DataKeyManager, NoEncryption
@@ -82,21 +82,28 @@ from simswarm.swarm.wire.consensus import (
     TransportMessage,
 )
 
-__all__ = ["RAFT_TIMER", "Capture", "Consensus", "ConsensusOwner", "GroupSettings", "StateMachine"]
+__all__ = [
+    "RAFT_TIMER",
+    "Capture",
+    "Consensus",
+    "ConsensusListener",
+    "GroupSettings",
+    "StateMachine",
+]
 
 RAFT_TIMER = "raft"
 _TICK = TimerKey(RAFT_TIMER, 0, "tick")
 _SLICE = TimerKey(RAFT_TIMER, 0, SLICE)
 REMOVED = "raft: this member was removed from its group"
-"""The reason with which the owner halts a removed member."""
+"""The halt reason of a member that was removed from its Raft group."""
 CONSENSUS_OWNERS = (LOG_OWNER, SNAPSHOTS_OWNER, KEYS_OWNER)
-"""The `owner` of all writes that are started here."""
+"""The `owner` names of all disk writes that a Raft member requests."""
 _REMOVED_LEADER_TIMEOUTS = 4
 """Number of minimum election timeouts for which a removed former leader keeps running."""
 
 
 class Consensus:
-    """One member of a Raft group."""
+    """A Raft member connected to its write-ahead log, snapshots, network and state machine."""
 
     def __init__(
         self,
@@ -106,20 +113,20 @@ class Consensus:
         entropy: Entropy,
         *,
         state_machine: StateMachine,
-        owner: ConsensusOwner,
+        owner: ConsensusListener,
     ) -> None:
         """Recover from the member's files, and load the newest snapshot into the state machine.
 
         Raises:
-            StorageCorrupt: log, snapshot or keys are damaged in a way that no crash explains.
-            WrongKey: the keys are locked, and the unlock key is missing or wrong.
-            InvalidSpec, Unsupported: the configuration can't work.
+            StorageCorrupt: Log, snapshot or keys are damaged in a way that no crash explains.
+            WrongKey: The keys are locked, and the unlock key is missing or wrong.
+            InvalidSpec, Unsupported: The configuration is invalid.
         """
         self._out = out
         self._state_machine = state_machine
         self._owner = owner
         self.group = Group(settings.members)
-        self._by_type = _all_datagrams if settings.datagrams else CHANNELS
+        self._channel_by_type = _all_datagrams if settings.datagrams else CHANNELS
         self.keys: DataKeyManager | NoEncryption
         if settings.encrypted:
             self.keys = DataKeyManager(disk, settings.unlock, out, entropy.fork("keys"))
@@ -128,17 +135,17 @@ class Consensus:
         interval, keep = settings.snapshot_interval, settings.snapshot_keep
         self.snapshots = Snapshotter(disk, self.keys, out, _SLICE, interval, keep)
         self.wal = WriteAheadLog(out, self.keys.encrypter, settings.segment_bytes)
-        self._recover(settings, disk, entropy)
+        self._recover_from_disk(settings, disk, entropy)
         self._dynamic = settings.raft.dynamic
         self._leases = settings.raft.lease_reads
         self.membership = self.raw.raft.membership
         """The configuration after the last applied entry."""
         self._removed = self.raw.raft.id in self.group.removed
-        self._only_one_to_know = False
-        """True if this member led when it applied its removal, and no other member has shown yet
-        that it knows of it."""
+        self._is_removal_unconfirmed = False
+        """True if this member led when it applied its removal, and no other member has confirmed
+        the removal yet."""
         self._snapshot_receiver = SnapshotReceiver()
-        self._kept_back: list[Outgoing] = []
+        self._deferred_messages: list[Outgoing] = []
         """Messages that depend on entries that the log holds back until a snapshot is durable."""
         self._chunk_bytes = settings.chunk_bytes
         self.ticks_without_leader = 0
@@ -153,9 +160,9 @@ class Consensus:
         # random election timeout would all campaign at the same instant.
         self._next_tick: Instant = out.now.mono + entropy.fork("phase").integer(1, self._tick)
         self._reported_missed = 0
-        """Missed ticks that Raft was told of since the last tick."""
+        """The number of missed ticks reported to Raft since the last tick."""
 
-    def _recover(
+    def _recover_from_disk(
         self, settings: GroupSettings, disk: Mapping[str, bytes], entropy: Entropy
     ) -> None:
         """Load the newest snapshot and the log after it from the disk."""
@@ -164,9 +171,9 @@ class Consensus:
         entries: Sequence[Entry] = on_disk.entries
         self.recovered = on_disk.payloads
         """The log's records at boot, for checkers; empty from the first tick on."""
-        continues = snapshot is None or _continues(on_disk, snapshot)
+        continues = snapshot is None or _is_log_consistent(on_disk, snapshot)
         if snapshot is not None:
-            log_start = codec.encode_beginning(snapshot.index, snapshot.term)
+            log_start = codec.encode_log_start(snapshot.index, snapshot.term)
             if continues:
                 self.recovered = (log_start, *self.recovered)
             else:
@@ -176,7 +183,7 @@ class Consensus:
                 self.recovered = (
                     (log_start,) if hard is None else (log_start, codec.encode_record(hard))
                 )
-            self._load(snapshot)
+            self._load_snapshot(snapshot)
         self.wal.repair(on_disk if continues else replace(on_disk, torn_bytes=0))
         if snapshot is not None and not continues:
             self.wal.restart(snapshot)
@@ -189,13 +196,13 @@ class Consensus:
         )
         self.snapshots.attach(self.raw, self.wal)
 
-    def _load(self, snapshot: Snapshot) -> None:
+    def _load_snapshot(self, snapshot: Snapshot) -> None:
         """Load a snapshot into the state machine and the list of members.
 
         Raises:
-            StorageCorrupt: not a snapshot; nothing is changed.
+            StorageCorrupt: Not a snapshot; nothing is changed.
         """
-        content = decode_content(snapshot.data)
+        content = decode_snapshot_content(snapshot.data)
         self._state_machine.restore(snapshot.index, content.state)
         self.group.restore(content)
 
@@ -215,21 +222,21 @@ class Consensus:
         me = self.group.members.get(raft.id)
         if fresh and me is not None and raft.is_voter:
             self._out.observe("raft.member", subject=me.name, raft_id=me.raft_id, action="add")
-        self._observe_role(raft.role, raft.term, raft.leader)
+        self._trace_role_change(raft.role, raft.term, raft.leader)
         self.process_ready()
         is_alone = raft.is_voter and not raft.voter_peers
         if is_alone or (fresh and campaign):
             self.raw.campaign()
 
     def on_timer(self, name: str) -> None:
-        """Handle one of this member's timers: Raft's tick, or the next slice of a snapshot."""
+        """Handle a timer: advance Raft's clock, or serialize the next part of a snapshot."""
         if name == SLICE:
             self.snapshots.encode()
         else:
             self.on_tick()
 
     def on_tick(self) -> None:
-        """Count one tick in Raft, and set the timer for the next.
+        """Advance Raft's logical clock by one tick, and schedule the next tick.
 
         After a late tick the next ones are on time, and missed ticks are dropped, as with Go's
         `time.Ticker`.
@@ -247,9 +254,9 @@ class Consensus:
         self.ticks_without_leader = 0 if self.raw.raft.leader else self.ticks_without_leader + 1
 
     def _report_missed_ticks(self) -> None:
-        """Tell Raft of ticks that were due but didn't come, because the process was suspended.
+        """Report the ticks that were skipped while the process was suspended.
 
-        With lease reads this must happen before anything else: the lease may have expired.
+        With lease reads this must happen before anything else, because the lease may have expired.
         """
         missed = (self._out.now.mono - self._next_tick) // self._tick
         if missed > self._reported_missed:
@@ -257,85 +264,86 @@ class Consensus:
             self._reported_missed = missed
 
     def receive(self, source: Address, message: RaftMessage) -> None:
-        """Handle a Raft message; drop it if its sender has another address."""
+        """Handle a Raft message; drop it unless it comes from the sender's known address."""
         group = self.group
         peer = message.source
+        # Fast path for a known member; `_accept_sender` handles all other cases.
         if group.by_address.get(source) == peer and not self._leases and peer not in group.removed:
             if group.unreachable:
-                group.heard(peer)
+                group.mark_reachable(peer)
             self.raw.step(message)
-        elif self._admits(source, message):
+        elif self._accept_sender(source, message):
             self.raw.step(message)
 
     def receive_transport(self, source: Address, message: TransportMessage) -> None:
-        """Handle a message of the transport; drop it if its sender has another address."""
-        if not self._admits(source, message):
+        """Handle a snapshot chunk, snapshot status or removal notice from an accepted sender."""
+        if not self._accept_sender(source, message):
             return
         match message:
             case SnapshotChunk():
-                self._on_chunk(source, message)
+                self._on_snapshot_chunk(source, message)
             case SnapshotStatus(term, peer, _, _, arrived):
                 if term == self.raw.raft.term:
                     self.raw.report_snapshot(peer, arrived=arrived)
             case MemberRemoved(_, target) if target == self.raw.raft.id:
-                self._removed, self._only_one_to_know = True, False
+                self._removed, self._is_removal_unconfirmed = True, False
 
-    def _admits(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
-        """True if the sender is a member, or may be one that this member doesn't know yet."""
+    def _accept_sender(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
+        """Return True if the sender is a member, or may be a new member that is not known yet."""
         if self._leases:
             self._report_missed_ticks()
         group, peer = self.group, message.source
-        known = group.at(source)
+        known = group.find_id_by_address(source)
         if known != peer:
             if known is not None or not self._dynamic or peer in group.members:
                 return False
             # One of the two has just joined, and the entry that adds it isn't applied here yet.
             group.add(Member(peer, source, source))
         if peer in group.removed:
-            # Tell it: it may not know that it was removed.
+            # Notify the sender, which may not have learned of its removal.
             if isinstance(message, RaftMessage):
                 notice = MemberRemoved(self.raw.raft.id, peer)
-                self._out.send(source, notice, self._by_type[MemberRemoved])
+                self._out.send(source, notice, self._channel_by_type[MemberRemoved])
             return False
-        group.heard(peer)
+        group.mark_reachable(peer)
         return True
 
-    def _on_chunk(self, source: Address, chunk: SnapshotChunk) -> None:
-        complete = self._snapshot_receiver.take(chunk)
+    def _on_snapshot_chunk(self, source: Address, chunk: SnapshotChunk) -> None:
+        complete = self._snapshot_receiver.add_chunk(chunk)
         if complete is None or chunk.target != self.raw.raft.id:
             return
         message = complete.message()
         arrived = message is not None
         status = SnapshotStatus(chunk.term, chunk.target, chunk.source, chunk.index, arrived)
-        self._out.send(source, status, self._by_type[SnapshotStatus])
+        self._out.send(source, status, self._channel_by_type[SnapshotStatus])
         if message is not None:
             self.raw.step(message)
 
-    def peer_lost(self, target: Address, channel: Channel = Channel.CONSENSUS) -> None:
-        """Tell Raft that the stream to a member broke, so messages may be lost."""
-        member = self.group.at(target)
+    def on_peer_lost(self, target: Address, channel: Channel = Channel.CONSENSUS) -> None:
+        """Report a broken stream to Raft, because messages to that member may have been lost."""
+        member = self.group.find_id_by_address(target)
         if member is None or member == self.raw.raft.id:
             return
         if channel is Channel.BULK:
             self.raw.report_snapshot(member, arrived=False)
             return
-        self.group.lost(member)
+        self.group.mark_unreachable(member)
         self.raw.report_unreachable(member)
 
-    def written(self, written: Written) -> None:
-        """Handle the end of a write: continue the work that waited for it, or stop if it failed."""
+    def on_write_completed(self, written: Written) -> None:
+        """Handle a completed disk write: resume dependent work, or halt if the write failed."""
         if written.owner == LOG_OWNER:
-            self._on_logged(written)
+            self._on_log_write_completed(written)
         elif written.error is not None:
             part = "raft snapshot: " if written.owner == SNAPSHOTS_OWNER else ""
             self.halt(f"{part}write or fsync failed: {written.error}")
         elif written.owner == SNAPSHOTS_OWNER:
-            self.snapshots.written(written.token)
+            self.snapshots.on_write_completed(written.token)
         elif written.owner == KEYS_OWNER:
-            self.keys.written(written.token)
+            self.keys.on_write_completed(written.token)
 
-    def _on_logged(self, written: Written) -> None:
-        batch = self.wal.written(written.token)
+    def _on_log_write_completed(self, written: Written) -> None:
+        batch = self.wal.on_write_completed(written.token)
         if written.error is not None:
             self.on_write_error(written.error)
             return
@@ -346,7 +354,7 @@ class Consensus:
         for term, index in batch.deferred:
             self.raw.persisted(term, index)
         if batch.obsolete:
-            self.keys.rewritten(written.token)
+            self.keys.on_log_write_completed(written.token)
             self.wal.remove(batch.obsolete)
 
     def on_write_error(self, error: str) -> None:
@@ -377,21 +385,24 @@ class Consensus:
         self._out.observe("raft.alone", index=raft.commit, term=raft.term, dropped=uncommitted)
 
     def force_new_cluster(self) -> None:
-        """Become the only member of the group, and its leader, because the others are lost."""
+        """Recover from quorum loss by becoming the only member and leader of the group."""
         before = self.membership
         if self.raw.force_new_cluster():
             self.process_ready()
-            self._observe_members(before, self.membership)
+            self._trace_membership_change(before, self.membership)
             self.raw.campaign()
 
     def read_index(self, request: int) -> bool:
-        """Start a linearizable read, which ends with `on_read`. Returns False without a leader."""
+        """Start a linearizable read, whose result is passed to the owner's `on_read`.
+
+        Return False if no leader is known.
+        """
         if self._leases:
             self._report_missed_ticks()
         return self.raw.read_index(request)
 
     def shutdown(self) -> None:
-        """Stop the member in good order."""
+        """Stop the member gracefully."""
         self._out.cancel_timer(_TICK)
         self.halted = True
 
@@ -415,20 +426,20 @@ class Consensus:
             if raft.fatal_error:
                 self.halt(f"raft: {raft.fatal_error}")
             elif raw.has_ready():
-                self._process(raw.ready())
+                self._process_ready_batch(raw.ready())
                 had_ready = True
             elif not (had_ready and self._role is Role.LEADER and self._owner.on_idle()):
                 break
         if not self.halted:
-            if self._removed and not self._is_needed():
+            if self._removed and not self._must_run_after_removal():
                 self.shutdown()
                 self._owner.on_removed()
-            elif self.snapshots.making or self.wal.deferred or self.keys.rewrite_due:
-                self._continue_disk_work()
+            elif self.snapshots.in_progress or self.wal.deferred or self.keys.rewrite_due:
+                self._resume_deferred_disk_work()
         self._processing = False
 
-    def _is_needed(self) -> bool:
-        """True if a removed member must keep running.
+    def _must_run_after_removal(self) -> bool:
+        """Return True if a removed member must keep running.
 
         A leader first replicates its removal. If another member starts an election before that, the
         former leader may have to campaign, to vote or to acknowledge entries, because the others
@@ -441,26 +452,26 @@ class Consensus:
         if raft.ticks >= _REMOVED_LEADER_TIMEOUTS * raft.config.election_ticks:
             return False
         return raft.role is not Role.FOLLOWER or (
-            self._only_one_to_know and raft.commit < raft.last_index
+            self._is_removal_unconfirmed and raft.commit < raft.last_index
         )
 
-    def _continue_disk_work(self) -> None:
-        """Continue snapshots, log restarts and key rotations that waited for the log's writes."""
+    def _resume_deferred_disk_work(self) -> None:
+        """Resume the snapshots, log restarts and key rotations that waited for log writes."""
         wal, snapshots, keys = self.wal, self.snapshots, self.keys
-        snapshots.proceed()
+        snapshots.write_if_ready()
         if wal.is_deferring and snapshots.installed is not None and not wal.barrier:
             wal.restart(snapshots.installed)
-            kept_back, self._kept_back = self._kept_back, []
-            for outgoing in kept_back:
+            deferred_messages, self._deferred_messages = self._deferred_messages, []
+            for outgoing in deferred_messages:
                 self.send(outgoing)
         if keys.rewrite_due and not wal.barrier and not wal.is_deferring:
             if snapshots.is_reencrypted:
-                keys.rewriting(wal.rewrite(self.raw.raft.log.entries()))
+                keys.on_log_rewrite_started(wal.rewrite(self.raw.raft.log.entries()))
             else:
                 snapshots.reencrypt()
 
     def check_invariants(self) -> None:
-        """Check what must hold between steps. Cheap enough to be called after each one."""
+        """Assert the member's invariants. This is cheap enough to run after every step."""
         assert not self._processing
         self.raw.check_invariants()
         assert self.halted or not self.keys.usable or not self.raw.has_ready()
@@ -469,7 +480,7 @@ class Consensus:
 
     @property
     def leader(self) -> Member | None:
-        """The leader as far as this member knows; it may be this member."""
+        """The current leader, which may be this member, or None if it is unknown."""
         return self.group.members.get(self.raw.raft.leader)
 
     @property
@@ -481,14 +492,14 @@ class Consensus:
         leader = self.group.members.get(raft.leader)
         return None if leader is None else leader.address
 
-    def reachable(self, raft_id: RaftID) -> bool:
-        """True if this leader has recently heard from a member."""
-        return self.group.reachable(self.raw.raft, raft_id)
+    def is_reachable(self, raft_id: RaftID) -> bool:
+        """Return True if this leader has recently received a response from a member."""
+        return self.group.is_reachable(self.raw.raft, raft_id)
 
     # ── one Ready ────────────────────────────────────────────────────────────────────────────
 
-    def _process(self, ready: Ready) -> None:
-        if ready.snapshot is not None and not self._install(ready.snapshot):
+    def _process_ready_batch(self, ready: Ready) -> None:
+        if ready.snapshot is not None and not self._install_snapshot(ready.snapshot):
             return
         if ready.entries or ready.hard_state is not None:
             self.wal.append(ready.entries, ready.hard_state)
@@ -497,14 +508,17 @@ class Consensus:
         if ready.soft is not None:
             self._on_soft_state(ready.soft)
         if ready.committed:
-            self._apply(ready.committed)
+            self._apply_committed_entries(ready.committed)
         for state in ready.read_states:
             self._owner.on_read(state)
 
-    def _install(self, snapshot: Snapshot) -> bool:
-        """Replace this member's state by a leader's snapshot; False if it can't be loaded."""
+    def _install_snapshot(self, snapshot: Snapshot) -> bool:
+        """Load a snapshot from the leader, and start writing it to disk.
+
+        If the snapshot is corrupt, halt the node and return False.
+        """
         try:
-            self._load(snapshot)
+            self._load_snapshot(snapshot)
         except StorageCorrupt as error:
             self.halt(f"raft snapshot at {snapshot.index}: {error.message}")
             return False
@@ -514,11 +528,11 @@ class Consensus:
         return True
 
     def send(self, outgoing: Outgoing) -> None:
-        """Send a message; with `durable_first`, once all writes so far are durable."""
+        """Send a Raft message, after all pending writes if it is marked `durable_first`."""
         message, after = outgoing.message, 0
         if outgoing.durable_first:
             if self.wal.deferred is not None:
-                self._kept_back.append(outgoing)
+                self._deferred_messages.append(outgoing)
                 return
             after = self.wal.barrier
         target = self.group.members.get(message.target)
@@ -526,25 +540,25 @@ class Consensus:
             return
         if type(message) is InstallSnapshot:
             for chunk in split_snapshot(message, self._chunk_bytes):
-                self._out.send(target.address, chunk, self._by_type[SnapshotChunk], after)
+                self._out.send(target.address, chunk, self._channel_by_type[SnapshotChunk], after)
             return
-        self._out.send(target.address, message, self._by_type[type(message)], after)
+        self._out.send(target.address, message, self._channel_by_type[type(message)], after)
 
     def _on_soft_state(self, soft: SoftState) -> None:
         if soft.leader:
             self.ticks_without_leader = 0
         if soft.role is not self._role or soft.term != self._term:
-            self._observe_role(soft.role, soft.term, soft.leader)
+            self._trace_role_change(soft.role, soft.term, soft.leader)
         self._owner.on_soft_state(soft)
 
-    def _apply(self, committed: Sequence[Entry]) -> None:
+    def _apply_committed_entries(self, committed: Sequence[Entry]) -> None:
         last, state_machine, snapshots = committed[-1], self._state_machine, self.snapshots
         if self._records and self._role is Role.LEADER:
             self._out.observe("raft.commit", index=last.index, term=last.term)
         for entry in committed:
             try:
                 if entry.kind is not EntryKind.NORMAL:
-                    self._change(entry)
+                    self._apply_membership_change(entry)
                 state_machine.apply(entry)
             except StorageCorrupt as error:
                 self.halt(f"raft entry {entry.index}: {error.message}")
@@ -555,25 +569,25 @@ class Consensus:
         if self._records:
             self._out.observe("raft.apply", index=last.index, term=last.term)
 
-    def _change(self, entry: Entry) -> None:
+    def _apply_membership_change(self, entry: Entry) -> None:
         """Apply a change of membership."""
         if not self._dynamic:
             raise StorageCorrupt("the membership of this group is fixed")
         before = self.membership
         after = self.membership = self.group.change(before, decode_change(entry.data))
         if not self._removed and self.raw.raft.id in self.group.removed:
-            self._removed, self._only_one_to_know = True, self._role is Role.LEADER
+            self._removed, self._is_removal_unconfirmed = True, self._role is Role.LEADER
         self._owner.on_members_changed()
         if self._role is Role.LEADER:
-            self._observe_members(before, after)
+            self._trace_membership_change(before, after)
 
-    def _observe_members(self, before: Membership, after: Membership) -> None:
-        for raft_id, action in differences(before, after):
+    def _trace_membership_change(self, before: Membership, after: Membership) -> None:
+        for raft_id, action in diff_memberships(before, after):
             known = self.group.members.get(raft_id)
             name = f"raft {raft_id}" if known is None else known.name
             self._out.observe("raft.member", subject=name, raft_id=raft_id, action=action)
 
-    def _observe_role(self, role: Role, term: int, leader: RaftID) -> None:
+    def _trace_role_change(self, role: Role, term: int, leader: RaftID) -> None:
         previous_term = self._term if role is self._role else None
         self._role, self._term = role, term
         known = self.group.members.get(leader)
@@ -589,8 +603,8 @@ class Consensus:
 _all_datagrams: Mapping[type, Channel] = dict.fromkeys(CHANNELS, Channel.DATAGRAM)
 
 
-def _continues(on_disk: StoredLog, snapshot: Snapshot) -> bool:
-    """True if the log and the snapshot belong to the same history, so that the log can be kept."""
+def _is_log_consistent(on_disk: StoredLog, snapshot: Snapshot) -> bool:
+    """Return True if the stored log is consistent with the snapshot, so that it can be kept."""
     if on_disk.entries and on_disk.entries[0].index <= snapshot.index:
         return bool(after_snapshot(on_disk.entries, snapshot))
     return on_disk.next_index == snapshot.index + 1 or bool(on_disk.entries)

@@ -1,7 +1,7 @@
-"""The members of a Raft group with their addresses, and the interfaces of a member's owner.
+"""The member list of a Raft group, and the interfaces between Raft and its application.
 
     StateMachine     applies entries, and produces and loads snapshots
-    ConsensusOwner   is notified of roles, reads and changes of membership
+    ConsensusListener   is notified of roles, reads and changes of membership
     Group            names and addresses of the members, and which of them can't be reached
 
 If membership may change, the change that adds a member contains its name and address (its
@@ -12,7 +12,7 @@ Invariants:
     I1. An address belongs to one member, and a member has one address.
     I2. `content` depends on the applied entries alone: it is the same on all members.
 
-Not here: the member itself (`consensus.py`), the right to vote (`raft/membership.py`).
+The member is implemented in `consensus.py`. Voting rights are tracked in `raft/membership.py`.
 """
 
 from __future__ import annotations
@@ -58,8 +58,9 @@ CHUNK_BYTES = 1 << 20
 
 
 Capture = Generator[None, None, bytes]
-"""Encodes the state at one index. It pauses after each slice, so that later entries can be applied
-meanwhile, and returns the encoded state."""
+"""A generator that serializes the state at one index. It yields after each slice, so that later
+entries can be applied meanwhile, and returns the serialized state.
+"""
 
 
 class StateMachine(Protocol):
@@ -71,7 +72,7 @@ class StateMachine(Protocol):
         An entry without data, or of another kind than NORMAL, only changes the index.
 
         Raises:
-            StorageCorrupt: this version doesn't know the entry. Stop then; never skip it.
+            StorageCorrupt: The entry can't be decoded. The caller must halt, and never skip it.
         """
 
     def capture(self) -> Capture:
@@ -81,35 +82,38 @@ class StateMachine(Protocol):
         """Replace the state by that of a snapshot at `index`.
 
         Raises:
-            StorageCorrupt: not a snapshot's state.
+            StorageCorrupt: The data is not a valid serialized state.
         """
 
 
-class ConsensusOwner(Protocol):
-    """The component that runs a member, and is notified of its events."""
+class ConsensusListener(Protocol):
+    """The callbacks of the component that runs a Raft member."""
 
     def on_soft_state(self, soft: SoftState) -> None:
-        """Called when role, leader or term changed, before entries of this Ready are applied."""
+        """Handle a change of role, leader or term, before the entries of this Ready are applied."""
 
     def on_read(self, state: ReadState) -> None:
-        """Called when a linearizable read can be answered from the state machine, or has failed."""
+        """Handle a linearizable read that can now be served, or that has failed."""
 
     def on_members_changed(self) -> None:
-        """Called when a change of membership was applied."""
+        """Handle a membership change that has been applied."""
 
     def on_removed(self) -> None:
-        """Called when this member was removed and has stopped. There are no calls after this."""
+        """Handle the removal of this member, which has stopped. This is the last callback."""
 
     def on_idle(self) -> bool:
-        """Called after a leader's last output of a step; True if the owner gave it new work."""
+        """Run deferred work after the leader has processed all pending Raft output.
+
+        Return True if the callback created new work for Raft.
+        """
 
 
 class GroupSettings(Value, frozen=True):
-    """The settings of one member."""
+    """The settings of one Raft group member: peers, timing, encryption and snapshots."""
 
     raft: RaftConfig
     members: tuple[Member, ...]
-    """Names and addresses of `raft.members`, and of others that may join."""
+    """The names and addresses of the initial Raft members, and of nodes that may join later."""
     tick: Duration = RAFT_TICK
     unlock: bytes = b""
     """The unlock key that decrypts the data keys; empty if the swarm isn't locked."""
@@ -129,7 +133,7 @@ class GroupSettings(Value, frozen=True):
 
 
 SILENT_TICKS_LIMIT = 3
-"""A member from which nothing was heard for more ticks than this counts as unreachable.
+"""The number of ticks without a response after which a member counts as unreachable.
 Source: swarmkit manager/state/raft/transport/peer.go: a heartbeat a tick, and 2 s to deliver it."""
 
 CHANNELS: Mapping[type, Channel] = {
@@ -160,15 +164,17 @@ _decode_members = msgspec.msgpack.Decoder(tuple[Member, ...]).decode
 
 
 def encode_members(members: Iterable[Member]) -> bytes:
-    """Encode the members that a change adds, as its context."""
+    """Encode a list of new members as the `context` of a configuration change."""
     return _encode(tuple(members))
 
 
 def decode_members(context: bytes) -> tuple[Member, ...]:
-    """Decode the members that a change adds from its context, which may be empty.
+    """Decode the list of new members from the `context` of a configuration change.
+
+    The context may be empty.
 
     Raises:
-        StorageCorrupt: a context of another kind.
+        StorageCorrupt: The context is not an encoded list of members.
     """
     try:
         return _decode_members(context) if context else ()
@@ -176,11 +182,11 @@ def decode_members(context: bytes) -> tuple[Member, ...]:
         raise StorageCorrupt(f"change of membership of an unknown kind: {error}") from None
 
 
-def decode_content(data: bytes) -> SnapshotContent:
+def decode_snapshot_content(data: bytes) -> SnapshotContent:
     """Decode the data of a snapshot.
 
     Raises:
-        StorageCorrupt: not a snapshot's data.
+        StorageCorrupt: The data is not an encoded `SnapshotContent`.
     """
     try:
         return _decode_content(data)
@@ -189,10 +195,10 @@ def decode_content(data: bytes) -> SnapshotContent:
 
 
 class Group:
-    """The list of members, as one member knows it."""
+    """One member's view of the group: the names, addresses and reachability of all members."""
 
     def __init__(self, members: Iterable[Member]) -> None:
-        """`members`: all members that the configuration names at boot."""
+        """Start with the members that the configuration lists at boot."""
         self.members: dict[RaftID, Member] = {}
         self.by_address: dict[Address, RaftID] = {}
         self._joined: dict[RaftID, Member] = {}
@@ -200,14 +206,14 @@ class Group:
         self.removed: dict[RaftID, None] = {}
         """Ids of all members that were ever removed."""
         self.unreachable: dict[RaftID, None] = {}
-        """Members whose stream broke and that have not been heard since."""
+        """Members whose stream broke and that have sent no message since."""
         self._too_slow: dict[Address, tuple[int, int]] = {}
-        """The term and tick at which a member last was too slow for any message."""
+        """The term and tick at which even the smallest message to a member last timed out."""
         for member in members:
             self.add(member)
 
     def add(self, member: Member) -> None:
-        """Note the name and address of a member; they replace older ones."""
+        """Record the name and address of a member, replacing any earlier ones."""
         known = self.members.get(member.raft_id)
         if known is not None:
             self.by_address.pop(known.address, None)
@@ -215,10 +221,10 @@ class Group:
         self.by_address[member.address] = member.raft_id
 
     def change(self, before: Membership, change: ConfChange) -> Membership:
-        """Apply a change, and return the membership after it.
+        """Apply a configuration change to the member list, and return the new configuration.
 
         Raises:
-            StorageCorrupt: the change's context is of an unknown kind.
+            StorageCorrupt: The change's context is of an unknown kind.
         """
         try:
             after = memberships.change(before, change)
@@ -232,25 +238,25 @@ class Group:
         return after
 
     def join(self, members: Iterable[Member]) -> None:
-        """Add the members that a change or a snapshot names, except removed ones."""
+        """Add members to the member list, skipping any that were removed earlier."""
         for member in members:
             if member.raft_id not in self.removed:
                 self._joined[member.raft_id] = member
                 self.add(member)
 
     def leave(self, raft_id: RaftID) -> None:
-        """Note that a member was removed. Its address is kept, so that it can be notified."""
+        """Mark a member as removed, but keep its address so that it can be notified."""
         self.removed[raft_id] = None
         self._joined.pop(raft_id, None)
 
-    def content(self) -> SnapshotContent:
-        """Return the data of a snapshot, still without the state machine's state."""
+    def build_snapshot_content(self) -> SnapshotContent:
+        """Return snapshot content with the member list and an empty state machine state."""
         joined = tuple(self._joined[raft_id] for raft_id in sorted(self._joined))
         return SnapshotContent(joined, tuple(sorted(self.removed)), b"")
 
     def capture(self, state: Capture) -> Capture:
-        """Encode the data of a snapshot: the list of members as it is now, and a state."""
-        content = self.content()
+        """Serialize the current member list and the state machine's state for a snapshot."""
+        content = self.build_snapshot_content()
         return _encode(replace(content, state=(yield from state)))
 
     def restore(self, content: SnapshotContent) -> None:
@@ -259,34 +265,34 @@ class Group:
             self.leave(raft_id)
         self.join(content.joined)
 
-    def at(self, address: Address) -> RaftID | None:
+    def find_id_by_address(self, address: Address) -> RaftID | None:
         """Return the id of the member at an address, even if it was removed."""
         return self.by_address.get(address)
 
     def is_member(self, address: Address) -> bool:
-        """True if this is the address of a member that wasn't removed."""
+        """Return True if this is the address of a member that wasn't removed."""
         return self.by_address.get(address, 0) not in (0, *self.removed)
 
-    def in_order(self) -> tuple[Member, ...]:
+    def list_members(self) -> tuple[Member, ...]:
         """Return all members, in order of their Raft ids."""
         return tuple(
             self.members[raft_id] for raft_id in sorted(self.members) if raft_id not in self.removed
         )
 
-    def heard(self, raft_id: RaftID) -> None:
-        """Note that a message from a member arrived."""
+    def mark_reachable(self, raft_id: RaftID) -> None:
+        """Mark a member as reachable, because a message from it has arrived."""
         self.unreachable.pop(raft_id, None)
 
-    def lost(self, raft_id: RaftID) -> None:
-        """Note that the stream to a member broke."""
+    def mark_unreachable(self, raft_id: RaftID) -> None:
+        """Mark a member as unreachable, because the stream to it broke."""
         self.unreachable[raft_id] = None
 
-    def mark_too_slow(self, raft: Raft, address: Address) -> None:
-        """Count a member as unreachable for some ticks, even if its own messages arrive."""
+    def mark_temporarily_unreachable(self, raft: Raft, address: Address) -> None:
+        """Temporarily mark a member as unreachable, even if messages from it still arrive."""
         self._too_slow[address] = raft.term, raft.ticks
 
-    def reachable(self, raft: Raft, raft_id: RaftID) -> bool:
-        """True if the leader `raft` has recently heard from a member."""
+    def is_reachable(self, raft: Raft, raft_id: RaftID) -> bool:
+        """Return True if the leader `raft` has recently received a response from a member."""
         if raft_id == raft.id:
             return True
         progress = raft.progress.get(raft_id)
@@ -294,13 +300,16 @@ class Group:
             return False
         for address, (term, ticks) in self._too_slow.items():
             is_recent = term == raft.term and 0 <= raft.ticks - ticks <= SILENT_TICKS_LIMIT
-            if is_recent and self.at(address) == raft_id:
+            if is_recent and self.find_id_by_address(address) == raft_id:
                 return False
-        return raft.ticks - max(progress.heard, 0) <= SILENT_TICKS_LIMIT
+        return raft.ticks - max(progress.last_contact, 0) <= SILENT_TICKS_LIMIT
 
 
-def differences(before: Membership, after: Membership) -> Iterator[tuple[RaftID, str]]:
-    """Yield (Raft id, action) for each member whose status changed, in order of ids."""
+def diff_memberships(before: Membership, after: Membership) -> Iterator[tuple[RaftID, str]]:
+    """Yield (Raft id, action) for each member that differs between two configurations.
+
+    The members are yielded in order of id.
+    """
     old_ids, new_ids = memberships.member_ids(before), memberships.member_ids(after)
     for raft_id in sorted(frozenset(old_ids + new_ids)):
         if raft_id not in new_ids:

@@ -1,4 +1,4 @@
-"""Keeps the data keys of one manager in the file `keys`, and rotates them.
+"""Stores and rotates the keys that encrypt a manager's Raft log and snapshots.
 
     rotate ──> file: current + pending key ──durable──> re-encrypt snapshot and log
                                                                   │ durable
@@ -12,7 +12,8 @@ Invariants:
 
 Source: swarmkit manager/state/raft/storage.go (RotateEncryptionKey), manager/deks.go. There a
 snapshot ends the rotation.
-Not here: the content of the file (`pki/datakeys.py`), the log (`wal.py`).
+
+The format of the file `keys` is defined in `pki/datakeys.py`. `wal.py` rewrites the log.
 """
 
 from __future__ import annotations
@@ -26,39 +27,41 @@ from simswarm.swarm.base.errors import FailedPrecondition, StorageCorrupt
 from simswarm.swarm.base.records import recover
 from simswarm.swarm.pki.datakeys import (
     DataKeys,
+    begin_key_rotation,
     decode_keys,
     encode_keys,
+    finish_key_rotation,
     new_data_keys,
-    promoted,
-    with_pending,
     with_unlock_key,
 )
 from simswarm.swarm.pki.encryption import PLAIN, Encrypter, KeyEncrypter
 
 KEYS_FILE = "keys"
 KEYS_OWNER = "raft/keys"
-LOG_FOLDER, SNAPSHOT_FOLDER = "wal/", "snap/"
+LOG_DIRECTORY, SNAPSHOT_DIRECTORY = "wal/", "snap/"
 
 
-MEMBER_FILES = (KEYS_FILE, LOG_FOLDER, SNAPSHOT_FOLDER)
-"""The beginnings of the names of all files that belong to a member of a Raft group."""
+MEMBER_FILES = (KEYS_FILE, LOG_DIRECTORY, SNAPSHOT_DIRECTORY)
+"""The name prefixes of all files that belong to a Raft member."""
 
 
 class DataKeyManager:
-    """The data keys of one manager's disk, and the state of their rotation."""
+    """Manages and rotates the data encryption keys of one manager's Raft storage."""
 
     def __init__(
         self, disk: Mapping[str, bytes], unlock: bytes, out: Outbox, entropy: Entropy
     ) -> None:
-        """Read the keys, or create new ones for an empty disk. Each boot needs its own `entropy`.
+        """Load the encryption keys from disk, or generate new keys if the disk is empty.
+
+        `entropy` must be a different stream at every boot.
 
         Raises:
-            WrongKey: the keys are locked, and the unlock key is missing or wrong.
-            StorageCorrupt: the file is damaged, or missing although there is a log.
+            WrongKey: The keys are locked, and the unlock key is missing or wrong.
+            StorageCorrupt: The file is damaged, or missing although there is a log.
         """
         self._out = out
         self._entropy = entropy
-        self._under_way: deque[tuple[Token, DataKeys]] = deque()
+        self._pending_writes: deque[tuple[Token, DataKeys]] = deque()
         self._writes = 0
         self._rewriting: Token = 0
         """The write of the log that ends a rotation."""
@@ -69,7 +72,7 @@ class DataKeyManager:
             if any(file.startswith(MEMBER_FILES) for file in disk):
                 raise StorageCorrupt(f"{KEYS_FILE}: the file is missing, and the log is there")
             self._keys = new_data_keys(entropy, unlock)
-            self._write(self._keys)
+            self._write_key_file(self._keys)
         else:
             recovered = recover(file, KEYS_FILE)
             if len(recovered.records) != 1 or recovered.torn_bytes:
@@ -78,7 +81,7 @@ class DataKeyManager:
         self.encrypter = KeyEncrypter(self._keys.readable, entropy.fork("nonces"))
         self.rewrite_due = bool(self._keys.pending)
         """True if snapshot and log must be re-encrypted, to end a rotation."""
-        self._rotate_again()
+        self._rotate_again_if_needed()
 
     @property
     def newest(self) -> bytes:
@@ -86,58 +89,58 @@ class DataKeyManager:
         return self.encrypter.keys[-1]
 
     def rotate(self) -> None:
-        """Start to rotate the data key; does nothing if a rotation is under way."""
-        self._change(with_pending(self._keys, self._entropy))
+        """Start to rotate the data key; does nothing if a rotation is in progress."""
+        self._update_keys(begin_key_rotation(self._keys, self._entropy))
 
     def lock(self, unlock: bytes, version: int) -> None:
-        """Set the unlock key that encrypts the data keys; an empty one turns the lock off.
+        """Set the unlock key that encrypts the data keys; an empty key disables autolock.
 
         Raises:
-            FailedPrecondition: another key of the same version.
+            FailedPrecondition: A different key already has this version.
         """
-        self._change(with_unlock_key(self._keys, unlock, version, self._entropy))
+        self._update_keys(with_unlock_key(self._keys, unlock, version, self._entropy))
 
-    def rewriting(self, token: Token) -> None:
-        """Note the write that re-encrypts the log."""
+    def on_log_rewrite_started(self, token: Token) -> None:
+        """Record the token of the write that re-encrypts the log."""
         self._rewriting = token
         self.rewrite_due = False
 
-    def rewritten(self, token: Token) -> None:
-        """End the rotation if this durable write of the log is the one that re-encrypted it."""
+    def on_log_write_completed(self, token: Token) -> None:
+        """Finish the key rotation if `token` identifies the write that re-encrypted the log."""
         if token == self._rewriting:
-            self._change(promoted(self._keys))
+            self._update_keys(finish_key_rotation(self._keys))
 
-    def written(self, token: Token) -> None:
-        """Use the keys of a write of the file `keys` that is durable now."""
-        if not self._under_way or self._under_way[0][0] != token:
+    def on_write_completed(self, token: Token) -> None:
+        """Activate new encryption keys once the key file has been written durably."""
+        if not self._pending_writes or self._pending_writes[0][0] != token:
             return
-        keys = self._under_way.popleft()[1]
+        keys = self._pending_writes.popleft()[1]
         self.usable = True
         self.encrypter.keys = keys.readable
         if not keys.pending:
             self._rewriting = 0
         self.rewrite_due = bool(keys.pending) and not self._rewriting
-        self._rotate_again()
+        self._rotate_again_if_needed()
 
-    def _rotate_again(self) -> None:
-        """Start another rotation if the new key was on the disk unencrypted, too."""
-        if self._keys.again and not self._keys.pending and not self._under_way:
+    def _rotate_again_if_needed(self) -> None:
+        """Start another key rotation if the new key was also stored on disk unencrypted."""
+        if self._keys.needs_rotation and not self._keys.pending and not self._pending_writes:
             self.rotate()
 
-    def _change(self, keys: DataKeys) -> None:
+    def _update_keys(self, keys: DataKeys) -> None:
         if keys != self._keys:
             self._keys = keys
-            self._write(keys)
+            self._write_key_file(keys)
 
-    def _write(self, keys: DataKeys) -> None:
+    def _write_key_file(self, keys: DataKeys) -> None:
         self._writes += 1
         record = encode_keys(keys, self._entropy.fork(f"file/{self._writes}"))
         token = self._out.write(KEYS_FILE, WriteMode.REPLACE, (record,), KEYS_OWNER)
-        self._under_way.append((token, keys))
+        self._pending_writes.append((token, keys))
 
 
 class NoEncryption:
-    """Replaces `DataKeyManager` for members that don't encrypt their disk."""
+    """A no-op replacement for `DataKeyManager`, for members that don't encrypt their disk."""
 
     encrypter: Encrypter = PLAIN
     newest = b""
@@ -147,26 +150,26 @@ class NoEncryption:
         self.rewrite_due = False
 
     def rotate(self) -> None:
-        """Refuse, because there is no key.
+        """Raise an error, because an unencrypted disk has no keys.
 
         Raises:
-            FailedPrecondition: always.
+            FailedPrecondition: Always.
         """
         raise FailedPrecondition("this disk is not encrypted: it has no keys")
 
     def lock(self, unlock: bytes, version: int) -> None:
-        """Refuse, because there is no key.
+        """Raise an error, because an unencrypted disk has no keys.
 
         Raises:
-            FailedPrecondition: always.
+            FailedPrecondition: Always.
         """
         self.rotate()
 
-    def rewriting(self, token: Token) -> None:
-        """Do nothing: there is no rotation."""
+    def on_log_rewrite_started(self, token: Token) -> None:
+        """Do nothing, because an unencrypted disk has no key rotation."""
 
-    def rewritten(self, token: Token) -> None:
-        """Do nothing: there is no rotation."""
+    def on_log_write_completed(self, token: Token) -> None:
+        """Do nothing, because an unencrypted disk has no key rotation."""
 
-    def written(self, token: Token) -> None:
-        """Do nothing: there is no file `keys`."""
+    def on_write_completed(self, token: Token) -> None:
+        """Do nothing, because an unencrypted disk has no key file."""

@@ -1,4 +1,4 @@
-"""Makes snapshots, keeps them on the disk, and sends them to followers.
+"""Creates Raft snapshots, stores them on disk, and splits them into chunks for followers.
 
     snap/0000000000010000   header {index, term, membership, chunks, checksum} · chunk · chunk …
 
@@ -11,8 +11,9 @@ Invariants:
         records are detected.
 
 Source: swarmkit manager/state/raft/storage.go; api Snapshot.
-Not here: the encoding of a swarm's state (`manager/replica.py`), the log (`wal.py`), when a
-snapshot is sent (`raft/leader.py`).
+
+A swarm's state is serialized in `manager/replica.py`, and the log is stored by `wal.py`.
+`raft/leader.py` decides when to send a snapshot.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.encryption import Encrypter
 from simswarm.swarm.raft import Index, InstallSnapshot, Membership, RaftID, RawNode, Snapshot, Term
 from simswarm.swarm.raftmember.group import CHUNK_BYTES, Capture
-from simswarm.swarm.raftmember.keys import SNAPSHOT_FOLDER, DataKeyManager, NoEncryption
+from simswarm.swarm.raftmember.keys import SNAPSHOT_DIRECTORY, DataKeyManager, NoEncryption
 from simswarm.swarm.raftmember.wal import WriteAheadLog
 from simswarm.swarm.wire.codec import DECODE_ERRORS
 from simswarm.swarm.wire.consensus import SnapshotChunk
@@ -57,24 +58,24 @@ _encode_head = msgspec.msgpack.Encoder().encode
 _decode_head = msgspec.msgpack.Decoder(SnapshotHeader).decode
 
 
-def snapshot_name(index: Index) -> str:
+def snapshot_file_name(index: Index) -> str:
     """Return the name of a snapshot's file."""
-    return f"{SNAPSHOT_FOLDER}{index:016d}"
+    return f"{SNAPSHOT_DIRECTORY}{index:016d}"
 
 
 def is_snapshot(file: str) -> bool:
-    """True if the file is a snapshot."""
-    return file.startswith(SNAPSHOT_FOLDER)
+    """Return True if the file is a snapshot."""
+    return file.startswith(SNAPSHOT_DIRECTORY)
 
 
-def split_data(data: bytes, size: int = CHUNK_BYTES) -> tuple[bytes, ...]:
+def split_snapshot_data(data: bytes, size: int = CHUNK_BYTES) -> tuple[bytes, ...]:
     """Split data into chunks of at most `size` bytes."""
     return tuple(data[at : at + size] for at in range(0, len(data), size))
 
 
-def snapshot_records(snapshot: Snapshot, encrypter: Encrypter) -> tuple[bytes, ...]:
-    """Return the records of a snapshot's file, to be written by one atomic write."""
-    chunks = split_data(snapshot.data)
+def encode_snapshot_records(snapshot: Snapshot, encrypter: Encrypter) -> tuple[bytes, ...]:
+    """Encode and encrypt a snapshot as file records, which must be written atomically."""
+    chunks = split_snapshot_data(snapshot.data)
     head = SnapshotHeader(
         FORMAT,
         snapshot.index,
@@ -93,23 +94,23 @@ def snapshot_records(snapshot: Snapshot, encrypter: Encrypter) -> tuple[bytes, .
 def read_snapshot(
     disk: Mapping[str, bytes], encrypter: Encrypter
 ) -> tuple[Snapshot | None, tuple[str, ...]]:
-    """Read the newest snapshot in a node's files, and return it with the names of older ones.
+    """Read the newest snapshot from disk; also return the file names of older snapshots.
 
     Raises:
-        StorageCorrupt: it is damaged, encrypted with another key, or not a snapshot.
+        StorageCorrupt: It is damaged, encrypted with another key, or not a snapshot.
     """
-    names = sorted(file for file in disk if file.startswith(SNAPSHOT_FOLDER))
+    names = sorted(file for file in disk if file.startswith(SNAPSHOT_DIRECTORY))
     if not names:
         return None, ()
     newest = names[-1]
     recovered = recover(disk[newest], newest)
     if recovered.torn_bytes or not recovered.records:
         raise StorageCorrupt(f"{newest}: the snapshot is incomplete")
-    return _read(newest, recovered.records, encrypter), tuple(names[:-1])
+    return _decode_snapshot_file(newest, recovered.records, encrypter), tuple(names[:-1])
 
 
-def _read(name: str, records: Sequence[bytes], encrypter: Encrypter) -> Snapshot:
-    digits = name.removeprefix(SNAPSHOT_FOLDER)
+def _decode_snapshot_file(name: str, records: Sequence[bytes], encrypter: Encrypter) -> Snapshot:
+    digits = name.removeprefix(SNAPSHOT_DIRECTORY)
     if len(digits) != 16 or not (digits.isascii() and digits.isdigit()):
         raise StorageCorrupt(f"{name}: not a snapshot")
     index = int(digits)
@@ -149,10 +150,10 @@ class SnapshotReceiver:
     def __init__(self) -> None:
         self._by_source: dict[RaftID, IncomingSnapshot] = {}
 
-    def take(self, chunk: SnapshotChunk) -> IncomingSnapshot | None:
+    def add_chunk(self, chunk: SnapshotChunk) -> IncomingSnapshot | None:
         """Add a chunk; return the snapshot if this chunk completes it."""
         incoming = self._by_source.get(chunk.source)
-        if incoming is None or _identity(chunk) != _identity(incoming.first):
+        if incoming is None or _get_transfer_key(chunk) != _get_transfer_key(incoming.first):
             if incoming is not None:
                 newest = incoming.first.term, incoming.first.index
                 if (chunk.term, chunk.index) < newest:
@@ -168,12 +169,14 @@ class SnapshotReceiver:
 
 
 def split_snapshot(message: InstallSnapshot, size: int = CHUNK_BYTES) -> list[SnapshotChunk]:
-    """Split a snapshot's message into chunks of at most `size` bytes of data."""
+    """Split an `InstallSnapshot` message into chunks with at most `size` bytes of data."""
     index, term, membership, data = msgspec.structs.astuple(message.snapshot)
     sender = message.term, message.source, message.target
-    about = *sender, index, term, membership, len(data), crc32(data)
+    common_fields = *sender, index, term, membership, len(data), crc32(data)
     offsets = range(0, len(data), size) or (0,)
-    return [SnapshotChunk(*about, offset, data[offset : offset + size]) for offset in offsets]
+    return [
+        SnapshotChunk(*common_fields, offset, data[offset : offset + size]) for offset in offsets
+    ]
 
 
 class IncomingSnapshot:
@@ -186,7 +189,7 @@ class IncomingSnapshot:
         """Number of bytes that have not arrived."""
 
     def message(self) -> InstallSnapshot | None:
-        """Return the leader's message; None if size or checksum of the data are wrong."""
+        """Return the reassembled message, or None if the data has the wrong size or checksum."""
         first = self.first
         data = b"".join(self.chunks[at] for at in sorted(self.chunks))
         if len(data) != first.size or crc32(data) != first.checksum:
@@ -195,7 +198,7 @@ class IncomingSnapshot:
         return InstallSnapshot(first.term, first.source, first.target, snapshot)
 
 
-def _identity(chunk: SnapshotChunk) -> tuple[Term, RaftID, Index, Term, int, int]:
+def _get_transfer_key(chunk: SnapshotChunk) -> tuple[Term, RaftID, Index, Term, int, int]:
     return (chunk.term, chunk.source, chunk.index, chunk.index_term, chunk.size, chunk.checksum)
 
 
@@ -205,25 +208,25 @@ SLICE = "snapshot"
 _NEVER = 1 << 62
 
 
-class _Origin(Enum):
-    """The reason for writing a snapshot's file; the values are those in the trace."""
+class _SnapshotOrigin(Enum):
+    """The reason for writing a snapshot file. The values appear in trace records."""
 
     OWN = "made"
     LEADER = "installed"
     REENCRYPTED = "re-encrypted"
 
 
-class _Writing(Value, frozen=True):
+class _SnapshotWrite(Value, frozen=True):
     """A snapshot's file that is being written."""
 
     snapshot: Snapshot
-    origin: _Origin
+    origin: _SnapshotOrigin
     key: bytes
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class _Making:
-    """A snapshot of this member's own state: being encoded, or waiting for the log's writes."""
+class _SnapshotInProgress:
+    """A local snapshot that is still being serialized, or is waiting for log writes."""
 
     capture: Capture
     index: Index
@@ -245,7 +248,7 @@ class Snapshotter:
 
     A member writes its own snapshot after all entries up to its index are durable in the log. A
     leader's snapshot replaces the log: later entries are held back until it is durable
-    (`WriteAheadLog.defer_until`), and then start a new log.
+    (`WriteAheadLog.defer_writes`), and then start a new log.
 
     Invariants:
         I1. Entries, segments and older snapshots are deleted only once a newer snapshot is durable.
@@ -270,12 +273,15 @@ class Snapshotter:
         """Read the newest snapshot from the disk.
 
         Args:
-            timer: starts the encoding of the next slice.
-            interval: number of entries between two snapshots; 0 for no snapshots.
-            keep: number of entries before a snapshot that stay in the log.
+            disk: The contents of the node's files, by name.
+            keys: The keys that encrypt and decrypt snapshots.
+            out: The outbox for disk writes and timers.
+            timer: The key of the timer that starts the encoding of the next slice.
+            interval: Number of entries between two snapshots; 0 for no snapshots.
+            keep: Number of entries before a snapshot that stay in the log.
 
         Raises:
-            StorageCorrupt: the snapshot is damaged, encrypted with another key, or not a snapshot.
+            StorageCorrupt: The snapshot is damaged, encrypted with another key, or not a snapshot.
         """
         self._out = out
         self._keys = keys
@@ -286,9 +292,9 @@ class Snapshotter:
         """Number of older snapshots to keep."""
         self._raw: RawNode
         self._wal: WriteAheadLog
-        self.making: _Making | None = None
+        self.in_progress: _SnapshotInProgress | None = None
         """This member's snapshot that is being encoded, or waits for the log's writes."""
-        self._writing: dict[Token, _Writing] = {}
+        self._writing: dict[Token, _SnapshotWrite] = {}
         self._files: dict[Index, str] = {}
         """The files of durable snapshots."""
         self._file_key = b""
@@ -298,100 +304,112 @@ class Snapshotter:
         self.installed: Snapshot | None = None
         """A leader's snapshot that is durable, so that the log can restart after it."""
         self.recovered, older = read_snapshot(disk, keys.encrypter)
-        self.due = self._next(0)
+        self.due = self._next_snapshot_index(0)
         """The index at which to make the next snapshot."""
         if self.recovered is not None:
             index = self.recovered.index
-            self._files[index] = snapshot_name(index)
-            self.due = self._next(index)
-        self._remove(older)
+            self._files[index] = snapshot_file_name(index)
+            self.due = self._next_snapshot_index(index)
+        self._remove_files(older)
 
     def attach(self, raw: RawNode, wal: WriteAheadLog) -> None:
-        """Set the Raft node and the log, which are created after the snapshot is read."""
+        """Connect the Raft node and the write-ahead log, which are created after this object."""
         self._raw = raw
         self._wal = wal
         if self.recovered is not None:
             raw.compact(self.recovered.index - self._keep)
 
-    def tune(self, interval: int, keep: int, older: int) -> None:
-        """Apply changed settings of the swarm; `older`: number of older snapshots to keep."""
+    def update_settings(self, interval: int, keep: int, older: int) -> None:
+        """Update the snapshot settings.
+
+        Args:
+            interval: The number of log entries between two snapshots.
+            keep: The number of log entries to keep for slow followers.
+            older: The number of older snapshots to keep.
+        """
         if interval != self._interval:
             self._interval = interval
-            self.due = self._next(max(self._files, default=0))
+            self.due = self._next_snapshot_index(max(self._files, default=0))
         self._keep, self._older = keep, older
 
     # ── own snapshots ────────────────────────────────────────────────────────────────────────
 
     def begin(self, index: Index, term: Term, membership: Membership, capture: Capture) -> None:
         """Start a snapshot of the state after the entry that was just applied."""
-        assert self.making is None
-        self.due = self._next(index)
+        assert self.in_progress is None
+        self.due = self._next_snapshot_index(index)
         barrier = self._wal.barrier
-        self.making = _Making(capture, index, term, membership, barrier)
+        self.in_progress = _SnapshotInProgress(capture, index, term, membership, barrier)
         self.encode()
 
     @property
     def is_busy(self) -> bool:
-        """True if no other snapshot can be started now."""
-        return self.making is not None or bool(self._writing) or self._wal.is_deferring
+        """True if a snapshot is being created or installed, so that no other can be started."""
+        return self.in_progress is not None or bool(self._writing) or self._wal.is_deferring
 
     def encode(self) -> None:
-        """Encode the next slice, and set the timer for the one after it."""
-        making = self.making
-        if making is None or making.data is not None:
+        """Serialize the next part of the snapshot, and schedule the following part."""
+        in_progress = self.in_progress
+        if in_progress is None or in_progress.data is not None:
             return
         try:
-            next(making.capture)
+            next(in_progress.capture)
             self._out.set_timer(self._timer, 0)
         except StopIteration as encoded:
-            making.data = encoded.value
+            in_progress.data = encoded.value
 
-    def proceed(self) -> None:
+    def write_if_ready(self) -> None:
         """Write the encoded snapshot if the log is durable up to its index."""
-        making = self.making
-        if making is None or making.data is None or self._wal.is_under_way(making.barrier):
+        in_progress = self.in_progress
+        if (
+            in_progress is None
+            or in_progress.data is None
+            or self._wal.is_pending(in_progress.barrier)
+        ):
             return
-        self.making = None
-        snapshot = Snapshot(making.index, making.term, making.membership, making.data)
-        self._write(snapshot, _Origin.OWN)
+        self.in_progress = None
+        snapshot = Snapshot(
+            in_progress.index, in_progress.term, in_progress.membership, in_progress.data
+        )
+        self._write_snapshot(snapshot, _SnapshotOrigin.OWN)
 
     # ── snapshots from a leader ──────────────────────────────────────────────────────────────
 
     def install(self, snapshot: Snapshot) -> None:
-        """Write a leader's snapshot that was loaded; it replaces the log and older snapshots."""
-        self.making = None
+        """Persist a snapshot received from the leader, replacing the log and older snapshots."""
+        self.in_progress = None
         self.installed = None
         self._awaited = snapshot.index
-        self.due = self._next(snapshot.index)
-        self._wal.defer_until(snapshot)
-        self._write(snapshot, _Origin.LEADER)
+        self.due = self._next_snapshot_index(snapshot.index)
+        self._wal.defer_writes(snapshot)
+        self._write_snapshot(snapshot, _SnapshotOrigin.LEADER)
 
     # ── the disk ─────────────────────────────────────────────────────────────────────────────
 
-    def written(self, token: Token) -> None:
-        """Note that a snapshot is durable, and delete files and entries that it replaces."""
+    def on_write_completed(self, token: Token) -> None:
+        """Handle a completed snapshot write by deleting obsolete files and log entries."""
         writing = self._writing.pop(token, None)
         if writing is None:
             return
         snapshot = writing.snapshot
         index = snapshot.index
-        self._files[index] = snapshot_name(index)
+        self._files[index] = snapshot_file_name(index)
         if index == max(self._files):
             self._file_key = writing.key
-            self._on_newest(snapshot, writing.origin)
+            self._on_newest_snapshot_durable(snapshot, writing.origin)
         older = sorted(at for at in self._files if at < max(self._files))
-        kept = self._older if writing.origin is _Origin.OWN else 0
-        self._remove([self._files.pop(at) for at in older[: max(0, len(older) - kept)]])
+        kept = self._older if writing.origin is _SnapshotOrigin.OWN else 0
+        self._remove_files([self._files.pop(at) for at in older[: max(0, len(older) - kept)]])
 
-    def _on_newest(self, snapshot: Snapshot, origin: _Origin) -> None:
-        if origin is _Origin.REENCRYPTED:
+    def _on_newest_snapshot_durable(self, snapshot: Snapshot, origin: _SnapshotOrigin) -> None:
+        if origin is _SnapshotOrigin.REENCRYPTED:
             return
-        if origin is _Origin.LEADER and snapshot.index == self._awaited:
+        if origin is _SnapshotOrigin.LEADER and snapshot.index == self._awaited:
             self.installed = snapshot
         self._raw.keep_snapshot(snapshot)
         self._raw.compact(snapshot.index - self._keep)
-        if origin is _Origin.OWN:
-            self._remove(self._wal.drop_before(snapshot.index - self._keep + 1))
+        if origin is _SnapshotOrigin.OWN:
+            self._remove_files(self._wal.drop_segments_before(snapshot.index - self._keep + 1))
         self._out.observe(
             "raft.snapshot",
             index=snapshot.index,
@@ -402,25 +420,25 @@ class Snapshotter:
 
     @property
     def is_reencrypted(self) -> bool:
-        """True if the newest snapshot uses the newest key, and no write is under way."""
+        """True if the newest snapshot uses the newest key, and no write is in progress."""
         return not self._writing and (not self._files or self._file_key == self._keys.newest)
 
     def reencrypt(self) -> None:
-        """Write the newest snapshot again with the newest key, unless a write is under way."""
+        """Write the newest snapshot again with the newest key, unless a write is in progress."""
         snapshot = self._raw.raft.snapshot
         if not self._writing and snapshot is not None:
-            self._write(snapshot, _Origin.REENCRYPTED)
+            self._write_snapshot(snapshot, _SnapshotOrigin.REENCRYPTED)
 
-    def _write(self, snapshot: Snapshot, origin: _Origin) -> None:
-        records = snapshot_records(snapshot, self._keys.encrypter)
-        file = snapshot_name(snapshot.index)
+    def _write_snapshot(self, snapshot: Snapshot, origin: _SnapshotOrigin) -> None:
+        records = encode_snapshot_records(snapshot, self._keys.encrypter)
+        file = snapshot_file_name(snapshot.index)
         token = self._out.write(file, WriteMode.REPLACE, records, SNAPSHOTS_OWNER)
-        self._writing[token] = _Writing(snapshot, origin, self._keys.newest)
+        self._writing[token] = _SnapshotWrite(snapshot, origin, self._keys.newest)
 
-    def _remove(self, files: Iterable[str]) -> None:
-        """Delete files that are not needed. After a crash they may still exist."""
+    def _remove_files(self, files: Iterable[str]) -> None:
+        """Delete obsolete files. The deletion may be lost in a crash."""
         for file in files:
             self._out.write(file, WriteMode.REMOVE, ())
 
-    def _next(self, index: Index) -> Index:
+    def _next_snapshot_index(self, index: Index) -> Index:
         return index + self._interval if self._interval else _NEVER

@@ -5,7 +5,7 @@
 
     append(entries, hard state) ──> one record, encrypted ──> one Write to the last segment
                                                   └─ full, and no write in progress: new segment
-    defer_until ──> append … (kept back) ──> restart ──> a segment: the log begins after a snapshot
+    defer_writes ──> append … (deferred) ──> restart ──> a segment: the log begins after a snapshot
 
 A record is a *batch*: entries, then perhaps a hard state, encrypted as one MessagePack array.
 
@@ -23,7 +23,7 @@ Invariants:
         segment. Any other missing, torn or changed record is damage, which is refused and never
         repaired.
     I3. A torn tail is removed from the disk before anything is appended after it.
-    I4. Between `defer_until` and `restart`, no batch is written. Entries after a leader's snapshot
+    I4. Between `defer_writes` and `restart`, no batch is written. Entries after a leader's snapshot
         are written in one write once the snapshot is durable.
     I5. The encryption of a record covers its segment's number and its position, so moved records
         are detected.
@@ -31,7 +31,9 @@ Invariants:
         was durable, and perhaps more.
 
 Source: etcd server/storage/wal; swarmkit manager/state/raft/storage.go.
-Not here: framing and torn tails (`base/records.py`), ciphers (`pki/`), keys (`keys.py`).
+
+Record framing and torn-tail recovery are in `base/records.py`, ciphers in `pki/`, and key
+management in `keys.py`.
 """
 
 from __future__ import annotations
@@ -51,7 +53,7 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.defaults import WAL_SEGMENT_BYTES
 from simswarm.swarm.pki.encryption import PLAIN, Encrypter
 from simswarm.swarm.raft import Entry, HardState, Index, Snapshot, Term
-from simswarm.swarm.raftmember.keys import LOG_FOLDER
+from simswarm.swarm.raftmember.keys import LOG_DIRECTORY
 from simswarm.swarm.wire import codec
 
 FORMAT = 1
@@ -94,7 +96,7 @@ class StoredLog(Value, frozen=True):
     hard_state: HardState | None = None
     entries: tuple[Entry, ...] = ()
     payloads: tuple[bytes, ...] = ()
-    """All decrypted records, without headers."""
+    """All decrypted records, without segment headers."""
     segments: tuple[SegmentHeader, ...] = ()
     """The headers of the log's segments, oldest first."""
     next_index: Index = 1
@@ -110,14 +112,14 @@ class StoredLog(Value, frozen=True):
 EMPTY = StoredLog()
 
 
-def segment_name(number: SegmentNumber) -> str:
+def segment_file_name(number: SegmentNumber) -> str:
     """Return the name of a segment's file."""
-    return f"{LOG_FOLDER}{number:016d}"
+    return f"{LOG_DIRECTORY}{number:016d}"
 
 
-def is_segment(file: str) -> bool:
-    """True if the file is a segment of the log."""
-    return file.startswith(LOG_FOLDER)
+def is_segment_file(file: str) -> bool:
+    """Return True if the file is a segment of the log."""
+    return file.startswith(LOG_DIRECTORY)
 
 
 class _Segment(Value, frozen=True):
@@ -129,55 +131,57 @@ class _Segment(Value, frozen=True):
 
 
 def read(disk: Mapping[str, bytes], encrypter: Encrypter = PLAIN, covered: Index = 0) -> StoredLog:
-    """Read the log from a node's files; a snapshot covers entries up to `covered`.
+    """Read the write-ahead log from a node's disk.
+
+    `covered` is the index of the last entry that the newest snapshot includes.
 
     Raises:
-        StorageCorrupt: the log is damaged in a way that no crash explains, encrypted with another
+        StorageCorrupt: The log is damaged in a way that no crash explains, encrypted with another
             key, or not a log.
     """
-    numbers = sorted(_number(file) for file in disk if is_segment(file))
+    numbers = sorted(_parse_segment_number(file) for file in disk if is_segment_file(file))
     if not numbers:
         return EMPTY
     needed: list[_Segment] = []
     for number in reversed(numbers):
         if needed and number != needed[-1].head.number - 1:
             break
-        needed.append(_open(disk, number, encrypter, last=not needed))
+        needed.append(_open_segment(disk, number, encrypter, last=not needed))
         if needed[-1].head.starts:
             break
     needed.reverse()
     head = needed[0].head
     if head.next_index > covered + 1:
-        name = segment_name(head.number - 1)
-        what = f"{name}: the segment is missing"
+        name = segment_file_name(head.number - 1)
+        problem = f"{name}: the segment is missing"
         if head.starts:
-            what = f"the log begins at {head.next_index}, but there is no snapshot up to there"
-        raise StorageCorrupt(what)
-    reader = _Reader(head)
+            problem = f"the log begins at {head.next_index}, but there is no snapshot up to there"
+        raise StorageCorrupt(problem)
+    reader = _LogReader(head)
     for segment in needed:
-        reader.take(segment, encrypter)
-    obsolete = tuple(segment_name(number) for number in numbers if number < head.number)
-    return reader.result(needed, obsolete)
+        reader.read_segment(segment, encrypter)
+    obsolete = tuple(segment_file_name(number) for number in numbers if number < head.number)
+    return reader.build_stored_log(needed, obsolete)
 
 
-def _number(file: str) -> SegmentNumber:
-    digits = file.removeprefix(LOG_FOLDER)
+def _parse_segment_number(file: str) -> SegmentNumber:
+    digits = file.removeprefix(LOG_DIRECTORY)
     if len(digits) != 16 or not (digits.isascii() and digits.isdigit()) or int(digits) == 0:
         raise StorageCorrupt(f"{file}: not a segment of the log")
     return int(digits)
 
 
-def _open(
+def _open_segment(
     disk: Mapping[str, bytes], number: SegmentNumber, encrypter: Encrypter, *, last: bool
 ) -> _Segment:
-    name = segment_name(number)
+    name = segment_file_name(number)
     recovered = recover(disk[name], name)
     if not recovered.records:
         raise StorageCorrupt(f"{name}: the segment has no header")
     if recovered.torn_bytes and not last:
         raise StorageCorrupt(f"{name}: the segment's end is damaged")
     try:
-        head = _decode_head(_decrypt(recovered.records[0], number, 0, encrypter))
+        head = _decode_head(_decrypt_segment_record(recovered.records[0], number, 0, encrypter))
     except (msgspec.DecodeError, ValueError) as error:
         raise StorageCorrupt(f"{name}: not a segment's header: {error}") from None
     if head.format != FORMAT:
@@ -187,15 +191,17 @@ def _open(
     return _Segment(head, recovered.records, recovered.torn_bytes)
 
 
-def _decrypt(record: bytes, number: SegmentNumber, at: int, encrypter: Encrypter) -> bytes:
+def _decrypt_segment_record(
+    record: bytes, number: SegmentNumber, position: int, encrypter: Encrypter
+) -> bytes:
     try:
-        return encrypter.decrypt(record, record_context(number, at))
+        return encrypter.decrypt(record, record_context(number, position))
     except StorageCorrupt as error:
-        where = f"{segment_name(number)}, record {at + 1}"
+        where = f"{segment_file_name(number)}, record {position + 1}"
         raise StorageCorrupt(f"{where}: {error.message}") from None
 
 
-class _Reader:
+class _LogReader:
     """Combines the records of all segments into one log, and checks them."""
 
     def __init__(self, head: SegmentHeader) -> None:
@@ -208,21 +214,25 @@ class _Reader:
         self._name = ""
 
     @property
-    def _next(self) -> Index:
+    def _next_index(self) -> Index:
         return self._first + len(self._entries)
 
-    def take(self, segment: _Segment, encrypter: Encrypter) -> None:
-        """Read the next segment."""
+    def read_segment(self, segment: _Segment, encrypter: Encrypter) -> None:
+        """Decrypt the next segment, verify its checksum chain, and add its records to the log."""
         head = segment.head
-        self._name = segment_name(head.number)
-        if (head.chain, head.next_index, head.hard_state) != (self._chain, self._next, self._hard):
+        self._name = segment_file_name(head.number)
+        if (head.chain, head.next_index, head.hard_state) != (
+            self._chain,
+            self._next_index,
+            self._hard,
+        ):
             raise StorageCorrupt(f"{self._name}: records are missing before this segment")
         for at in range(1, len(segment.records)):
-            batch = _decrypt(segment.records[at], head.number, at, encrypter)
+            batch = _decrypt_segment_record(segment.records[at], head.number, at, encrypter)
             self._chain = crc32(batch, self._chain)
-            self._batch(batch)
+            self._read_batch(batch)
 
-    def _batch(self, batch: bytes) -> None:
+    def _read_batch(self, batch: bytes) -> None:
         try:
             payloads = _decode_batch(batch)
         except (msgspec.DecodeError, ValueError) as error:
@@ -230,54 +240,56 @@ class _Reader:
         self._payloads += map(bytes, payloads)
         for record in codec.decode_records(batch):
             if type(record) is Entry:
-                self._place(record)
+                self._add_entry(record)
             else:
                 assert type(record) is HardState
-                self._state(record)
+                self._set_hard_state(record)
 
-    def _place(self, entry: Entry) -> None:
-        index, following = entry.index, self._first + len(self._entries)
-        if index == following:
+    def _add_entry(self, entry: Entry) -> None:
+        index, next_index = entry.index, self._first + len(self._entries)
+        if index == next_index:
             self._entries.append(entry)
             return
         committed = self._hard.commit if self._hard is not None else 0
         lowest = self._first if self._starts else 1
-        if not lowest <= index <= following:
-            what = f"entry {index} follows entry {following - 1}"
-            raise StorageCorrupt(f"{self._name}: {what}")
+        if not lowest <= index <= next_index:
+            problem = f"entry {index} follows entry {next_index - 1}"
+            raise StorageCorrupt(f"{self._name}: {problem}")
         if index <= committed:
-            what = f"entry {index} was committed, and written again"
-            raise StorageCorrupt(f"{self._name}: {what}")
+            problem = f"entry {index} was committed, and written again"
+            raise StorageCorrupt(f"{self._name}: {problem}")
         # The first remaining segment may replace entries of a deleted one.
         self._first = min(self._first, index)
         del self._entries[index - self._first :]
         self._entries.append(entry)
 
-    def _state(self, record: HardState) -> None:
+    def _set_hard_state(self, record: HardState) -> None:
         if self._hard is not None and record.term < self._hard.term:
             raise StorageCorrupt(f"{self._name}: the term falls to {record.term}")
         self._hard = record
 
-    def result(self, needed: list[_Segment], obsolete: tuple[str, ...]) -> StoredLog:
-        """Return the log. Call this after the last segment is read."""
-        last = needed[-1]
+    def build_stored_log(
+        self, segments: list[_Segment], obsolete_files: tuple[str, ...]
+    ) -> StoredLog:
+        """Build the recovered log, after the last segment has been read."""
+        last = segments[-1]
         return StoredLog(
             self._hard,
             tuple(self._entries),
             tuple(self._payloads),
-            tuple(segment.head for segment in needed),
-            self._next,
+            tuple(segment.head for segment in segments),
+            self._next_index,
             self._chain,
             last.records,
             last.torn_bytes,
-            obsolete,
+            obsolete_files,
         )
 
 
 LOG_OWNER = "raft/log"
 WAL = "wal"
 """The file name under which checkers see the log: one file of unencrypted records."""
-_REWRITTEN = 100
+_ENTRIES_PER_REWRITE_BATCH = 100
 """Entries per batch when the log is rewritten."""
 _encode_head: Callable[[SegmentHeader], bytes] = msgspec.msgpack.Encoder().encode
 
@@ -287,25 +299,29 @@ EntryID: TypeAlias = tuple[Term, Index]
 
 
 class Batch(Value, frozen=True):
-    """One write in progress. `last`: its last entry, if it has any."""
+    """A pending write to the log. `last` is its last entry, or None if it has no entries."""
 
     token: Token
     last: Entry | None
     payloads: tuple[bytes, ...] = ()
-    """Its records before encryption."""
+    """The batch's records before encryption."""
     obsolete: tuple[str, ...] = ()
-    """Segments to delete once it is durable."""
+    """The segments to delete once this batch is durable."""
     deferred: tuple[EntryID, ...] = ()
-    """Snapshots and last entries of held-back batches that a restart of the log makes durable."""
+    """The (term, index) of each snapshot and deferred batch that this write makes durable."""
     restarts: bool = False
     """True if this write restarts the log after a snapshot."""
 
 
 class _DeferredBatches:
-    """Batches kept back until a leader's snapshot is durable."""
+    """The batches whose write is deferred until a leader's snapshot is durable."""
 
     def __init__(self, snapshot: Snapshot, before: _DeferredBatches | None) -> None:
-        """Take over the hard state and last entries of `before`, an older snapshot's batches."""
+        """Start deferring log writes until `snapshot` is durable.
+
+        If writes were already deferred for an older snapshot (`before`), inherit their hard state
+        and entry ids.
+        """
         self.first = snapshot.index + 1
         self.payloads: list[bytes] = []
         self.entries = 0
@@ -319,7 +335,7 @@ class _DeferredBatches:
             self.payloads.append(codec.encode_record(self.hard))
         self.last_entries.append((snapshot.term, snapshot.index))
 
-    def take(
+    def add_batch(
         self, payloads: list[bytes], entries: Sequence[Entry], hard_state: HardState | None
     ) -> None:
         self.payloads += payloads
@@ -332,7 +348,7 @@ class _DeferredBatches:
 
 
 class WriteAheadLog:
-    """Writes batches, and tracks which are durable."""
+    """Writes Raft entries and hard state to segment files, and tracks which writes are durable."""
 
     def __init__(
         self, out: Outbox, encrypter: Encrypter = PLAIN, limit: int = WAL_SEGMENT_BYTES
@@ -341,114 +357,120 @@ class WriteAheadLog:
         self._out = out
         self._encrypter = encrypter
         self._limit = limit
-        self.under_way: deque[Batch] = deque()
+        self.pending_writes: deque[Batch] = deque()
         """The writes that aren't durable yet, oldest first."""
         self._heads: list[SegmentHeader] = []
         """Headers of the log's segments, oldest first."""
-        self._number = 0
+        self._segment_number = 0
         self._file = ""
         """The last segment's file. It has `_count` records, with `_size` bytes in all."""
         self._count = 0
         self._size = limit
         self._chain = 0
-        self._next: Index = 1
+        self._next_index: Index = 1
         self._hard: HardState | None = None
         self.deferred: _DeferredBatches | None = None
-        """Batches kept back while a snapshot is being written."""
+        """The batches that are deferred while a snapshot is being written."""
 
     @property
     def is_deferring(self) -> bool:
-        """True while new batches are kept back."""
+        """True while new batches are deferred."""
         return self.deferred is not None
 
     @property
     def barrier(self) -> Token:
-        """Return the newest write that isn't durable yet; 0 if all are."""
-        return self.under_way[-1].token if self.under_way else 0
+        """The token of the latest write that isn't durable yet, or 0 if all writes are durable."""
+        return self.pending_writes[-1].token if self.pending_writes else 0
 
     @property
     def segments(self) -> tuple[str, ...]:
-        """Return the names of the log's files, oldest first."""
-        return tuple(segment_name(head.number) for head in self._heads)
+        """The names of the log's files, oldest first."""
+        return tuple(segment_file_name(head.number) for head in self._heads)
 
-    def is_under_way(self, token: Token) -> bool:
-        """True if this write or an earlier one isn't durable yet."""
-        return bool(self.under_way) and self.under_way[0].token <= token
+    def is_pending(self, token: Token) -> bool:
+        """Return True if this write or an earlier one isn't durable yet."""
+        return bool(self.pending_writes) and self.pending_writes[0].token <= token
 
     def repair(self, stored: StoredLog) -> None:
-        """Continue the log that was read from the disk.
+        """Resume writing to the log that was recovered from disk.
 
         A torn tail is removed, because records appended after it could not be read again. Files
         that are not needed are deleted.
         """
         self._heads = list(stored.segments)
-        self._chain, self._next, self._hard = stored.chain, stored.next_index, stored.hard_state
+        self._chain, self._next_index, self._hard = (
+            stored.chain,
+            stored.next_index,
+            stored.hard_state,
+        )
         if self._heads:
-            self._number = self._heads[-1].number
-            self._file = segment_name(self._number)
+            self._segment_number = self._heads[-1].number
+            self._file = segment_file_name(self._segment_number)
             self._count = len(stored.last)
             self._size = sum(map(len, stored.last))
         if stored.torn_bytes:
             token = self._out.write(self._file, WriteMode.REPLACE, stored.last, LOG_OWNER)
-            self.under_way.append(Batch(token, None))
+            self.pending_writes.append(Batch(token, None))
         self.remove(stored.obsolete)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None) -> None:
-        """Write a batch. An empty one is ignored."""
+        """Write entries and hard state as one batch; do nothing if there are neither."""
         if not entries and hard_state is None:
             return
         payloads = list(map(codec.encode_record, entries))
         if hard_state is not None:
             payloads.append(codec.encode_record(hard_state))
         if self.deferred is not None:
-            self.deferred.take(payloads, entries, hard_state)
+            self.deferred.add_batch(payloads, entries, hard_state)
             return
         mode, records = WriteMode.APPEND, []
-        if self._size >= self._limit and not self.under_way:
+        if self._size >= self._limit and not self.pending_writes:
             mode = WriteMode.REPLACE
-            records.append(self._begin(self._next, starts=not self._heads))
+            records.append(self._start_new_segment(self._next_index, starts=not self._heads))
         if hard_state is not None:
             self._hard = hard_state
         last = None
         if entries:
             last = entries[-1]
-            self._next = last.index + 1
-        records.append(self._encrypt(payloads))
+            self._next_index = last.index + 1
+        records.append(self._encrypt_batch(payloads))
         token = self._out.write(self._file, mode, tuple(records), LOG_OWNER)
-        self.under_way.append(Batch(token, last, tuple(payloads)))
+        self.pending_writes.append(Batch(token, last, tuple(payloads)))
 
-    def defer_until(self, snapshot: Snapshot) -> None:
-        """Keep back new batches until `restart`, because a leader's snapshot replaces the log."""
+    def defer_writes(self, snapshot: Snapshot) -> None:
+        """Buffer new writes until `restart` is called, while a snapshot is being installed."""
         self.deferred = _DeferredBatches(snapshot, self.deferred)
 
     def restart(self, snapshot: Snapshot) -> Token:
-        """Restart the log after a snapshot, with the batches that were kept back.
+        """Start a new log after an installed snapshot, and write the deferred batches to it.
 
         The snapshot must be durable, and no write in progress.
         """
-        assert not self.under_way, "a segment begins when the one before it is durable"
+        assert not self.pending_writes, "cannot start a segment while writes are pending"
         deferred, self.deferred = self.deferred, None
         obsolete = self.segments
         payloads: list[bytes] = []
         last_entries: tuple[EntryID, ...] = ()
-        self._next = snapshot.index + 1
+        self._next_index = snapshot.index + 1
         if deferred is not None:
             payloads, last_entries = deferred.payloads, tuple(deferred.last_entries)
             self._hard = deferred.hard or self._hard
         self._chain = 0
         self._heads.clear()
-        records = [self._begin(self._next, starts=True)]
+        records = [self._start_new_segment(self._next_index, starts=True)]
         if payloads:
-            records.append(self._encrypt(payloads))
+            records.append(self._encrypt_batch(payloads))
         if deferred is not None:
-            self._next += deferred.entries
+            self._next_index += deferred.entries
         token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
-        shown = (codec.encode_beginning(snapshot.index, snapshot.term), *payloads)
-        self.under_way.append(Batch(token, None, shown, obsolete, last_entries, restarts=True))
+        plaintext = (codec.encode_log_start(snapshot.index, snapshot.term), *payloads)
+        self.pending_writes.append(
+            Batch(token, None, plaintext, obsolete, last_entries, restarts=True)
+        )
         return token
 
-    def drop_before(self, index: Index) -> tuple[str, ...]:
-        """Forget segments with only entries before `index`; return their files for deletion.
+    def drop_segments_before(self, index: Index) -> tuple[str, ...]:
+        """Drop the segments that end before `index`, and return their file names for deletion.
 
         Not to be called during a restart or rewrite, which make segments obsolete themselves.
         """
@@ -456,7 +478,7 @@ class WriteAheadLog:
         count = 0
         while count + 1 < len(heads) and heads[count + 1].next_index <= index:
             count += 1
-        dropped = tuple(segment_name(head.number) for head in heads[:count])
+        dropped = tuple(segment_file_name(head.number) for head in heads[:count])
         del heads[:count]
         return dropped
 
@@ -465,56 +487,68 @@ class WriteAheadLog:
 
         `entries`: all entries of the log. No write may be in progress.
         """
-        assert not self.under_way, "a segment begins when the one before it is durable"
+        assert not self.pending_writes, "cannot start a segment while writes are pending"
         obsolete = self.segments
-        first = entries[0].index if entries else self._next
+        first = entries[0].index if entries else self._next_index
         self._chain = 0
         self._heads.clear()
         payloads = [codec.encode_record(entry) for entry in entries]
-        head = self._begin(first, starts=True)
-        batches = range(0, len(payloads), _REWRITTEN)
-        records = [head, *(self._encrypt(payloads[at : at + _REWRITTEN]) for at in batches)]
+        head = self._start_new_segment(first, starts=True)
+        batches = range(0, len(payloads), _ENTRIES_PER_REWRITE_BATCH)
+        records = [
+            head,
+            *(
+                self._encrypt_batch(payloads[at : at + _ENTRIES_PER_REWRITE_BATCH])
+                for at in batches
+            ),
+        ]
         token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         # No payloads: the entries stay the same, so checkers must not see them appended again.
-        self.under_way.append(Batch(token, None, (), obsolete))
+        self.pending_writes.append(Batch(token, None, (), obsolete))
         return token
 
-    def written(self, token: Token) -> Batch | None:
-        """Return the batch whose write has finished; None if the write is not one of this log's."""
-        if self.under_way and self.under_way[0].token == token:
-            return self.under_way.popleft()
-        assert all(batch.token != token for batch in self.under_way), "writes end in order"
+    def on_write_completed(self, token: Token) -> Batch | None:
+        """Remove and return the batch of a completed write, or None if the token is unknown."""
+        if self.pending_writes and self.pending_writes[0].token == token:
+            return self.pending_writes.popleft()
+        assert all(batch.token != token for batch in self.pending_writes), (
+            "writes must complete in order"
+        )
         return None
 
     def remove(self, files: Sequence[str]) -> None:
-        """Delete files that are not needed. After a crash they may still exist."""
+        """Delete obsolete segment files. The deletion may be lost in a crash."""
         for file in files:
             self._out.write(file, WriteMode.REMOVE, ())
 
-    def plaintext(self, write: Write) -> Write | None:
-        """Return a write in progress as checkers see it, unencrypted; None if it is not one of this
-        log's."""
+    def get_plaintext_write(self, write: Write) -> Write | None:
+        """Return an unencrypted copy of a pending log write, for invariant checkers.
+
+        Return None if `write` is not a pending write to this log.
+        """
         if write.owner == LOG_OWNER:
-            for batch in reversed(self.under_way):
+            for batch in reversed(self.pending_writes):
                 if batch.token == write.token:
                     mode = WriteMode.REPLACE if batch.restarts else WriteMode.APPEND
                     return Write(WAL, mode, batch.payloads, write.token)
         return None
 
-    def _begin(self, first: Index, *, starts: bool) -> bytes:
+    def _start_new_segment(self, first: Index, *, starts: bool) -> bytes:
         """Start a new segment, and return its header as a record."""
-        self._number += 1
-        self._file = segment_name(self._number)
-        head = SegmentHeader(FORMAT, self._number, starts, first, self._chain, self._hard)
+        self._segment_number += 1
+        self._file = segment_file_name(self._segment_number)
+        head = SegmentHeader(FORMAT, self._segment_number, starts, first, self._chain, self._hard)
         self._heads.append(head)
-        record = self._encrypter.encrypt(_encode_head(head), record_context(self._number, 0))
+        record = self._encrypter.encrypt(
+            _encode_head(head), record_context(self._segment_number, 0)
+        )
         self._count, self._size = 1, len(record)
         return record
 
-    def _encrypt(self, payloads: Sequence[bytes]) -> bytes:
-        """Add a batch to the last segment, and return its record."""
+    def _encrypt_batch(self, payloads: Sequence[bytes]) -> bytes:
+        """Encrypt a batch as the next record of the current segment, and return the record."""
         batch = encode_batch(payloads)
-        record = self._encrypter.encrypt(batch, record_context(self._number, self._count))
+        record = self._encrypter.encrypt(batch, record_context(self._segment_number, self._count))
         self._count += 1
         self._size += len(record)
         self._chain = crc32(batch, self._chain)

@@ -1,4 +1,4 @@
-"""The replicated object store: view, update, apply, watch.
+"""Swarm's replicated object store, with transactions and watches.
 
 A write is a function of committed state. `Store.update(write)` queues it; when no proposal is in
 flight, it runs on a `Tx` overlay of the newest tables, and its changes go to the proposer. Only

@@ -1,6 +1,6 @@
-"""Changes to stored objects: in log entries, and as watchers get them after the commit.
+"""The types that describe changes to stored objects, in log entries and in watch notifications.
 
-In the log: `Put` and `Remove`. To watchers: `Created`, `Updated` (with the old object), `Deleted`.
+Log entries contain `Put` and `Remove`. Watchers receive `Created`, `Updated` and `Deleted`.
 """
 
 from __future__ import annotations
@@ -26,13 +26,18 @@ KindName = Literal[
 
 
 class Put(Value, frozen=True, tag=1):
-    """Create or replace an object."""
+    """A replicated change that creates `object`, or replaces the object with the same id."""
 
     object: StoredObject
 
 
 class Remove(Value, frozen=True, tag=2):
-    """Delete the object of this kind and id."""
+    """A replicated change that deletes an object.
+
+    Attributes:
+        kind: The name of the object's class, such as `"Task"`.
+        id: The object's id.
+    """
 
     kind: KindName
     id: str
@@ -42,20 +47,20 @@ ObjectChange = Put | Remove
 
 
 class Created(Value, frozen=True, tag="created"):
-    """An object was created."""
+    """A notification to watchers that `object` was created."""
 
     object: StoredObject
 
 
 class Updated(Value, frozen=True, tag="updated"):
-    """An object was changed from `old` to `object`."""
+    """A notification to watchers that an object was changed from `old` to `object`."""
 
     object: StoredObject
     old: StoredObject
 
 
 class Deleted(Value, frozen=True, tag="deleted"):
-    """An object was deleted; `object` is its last state."""
+    """A notification to watchers that an object was deleted; `object` is its last state."""
 
     object: StoredObject
 

@@ -56,42 +56,75 @@ Selector = tuple[str, Hashable] | None
 
 
 def by_name(name: str) -> Selector:
-    """Select objects by name, nodes by host name; case-insensitive."""
+    """Return a selector for the objects with the given name, ignoring case.
+
+    Args:
+        name: The name in the object's spec or, for nodes, the host name.
+    """
     return "name", name.lower()
 
 
 def by_service(service_id: str) -> Selector:
-    """Select the tasks of a service."""
+    """Return a selector for the tasks of a service.
+
+    Args:
+        service_id: The service's id.
+    """
     return "service", service_id
 
 
 def by_node(node_id: str) -> Selector:
-    """Select the tasks of a node."""
+    """Return a selector for the tasks that are assigned to a node.
+
+    Args:
+        node_id: The node's id.
+    """
     return "node", node_id
 
 
 def by_slot(service_id: str, slot: int) -> Selector:
-    """Select the tasks in one slot of a service."""
+    """Return a selector for the tasks in one slot of a service.
+
+    Args:
+        service_id: The service's id.
+        slot: The slot number, such as 3 for `web.3`.
+    """
     return "slot", (service_id, slot)
 
 
 def by_kind(extension: str) -> Selector:
-    """Select the resources of an extension, by its name; case-insensitive."""
+    """Return a selector for the custom resources of one kind (a swarmkit extension).
+
+    Args:
+        extension: The extension's name; case is ignored.
+    """
     return "kind", extension.lower()
 
 
 def by_state(state: TaskState) -> Selector:
-    """Select the tasks with this observed state."""
+    """Return a selector for the tasks whose observed state is `state`.
+
+    Args:
+        state: The value of the task's `status.state`.
+    """
     return "state", state
 
 
 def by_desired_state(state: TaskState) -> Selector:
-    """Select the tasks with this desired state."""
+    """Return a selector for the tasks whose desired state is `state`.
+
+    Args:
+        state: The value of the task's `desired_state`.
+    """
     return "desired", state
 
 
 def by_mode(mode: type[ServiceMode]) -> Selector:
-    """Select the services of a mode, such as `Global`."""
+    """Return a selector for the services whose mode is `mode`.
+
+    Args:
+        mode: The class of the mode, such as `Global`.
+    """
     return "mode", mode
 
 
@@ -115,13 +148,23 @@ INDEXES: dict[type, dict[str, _Read]] = {
 
 
 class View(Protocol):
-    """A consistent view of the store."""
+    """A consistent read-only view of the store, implemented by `Store` and `Tx`."""
 
     def get(self, kind: type[T], id: str) -> T | None:
-        """Return the object with this id, or None."""
+        """Return an object, or None if it doesn't exist.
+
+        Args:
+            kind: The object's class, such as `Task`.
+            id: The object's id.
+        """
 
     def find(self, kind: type[T], selector: Selector = None) -> list[T]:
-        """Return the objects that match a selector, in order of id."""
+        """Return the objects that match a selector, sorted by id.
+
+        Args:
+            kind: The objects' class, such as `Task`.
+            selector: The result of a `by_*` function, or None for all objects of the class.
+        """
 
 
 _Index = dict[Hashable, dict[str, None]]
@@ -154,28 +197,28 @@ class Table(Generic[T]):
         if name not in self._reads:
             return []
         if name not in self._indexes:
-            self._indexes[name] = self._build(name)
+            self._indexes[name] = self._build_index(name)
         return [rows[id] for id in sorted(self._indexes[name].get(value, ()))]
 
     def put(self, item: T) -> T | None:
-        """Store an object and return the one it replaces."""
+        """Insert or replace an object, and return the previous object with that id, if any."""
         if self._shared:
-            self._own()
+            self._copy_on_write()
         id = item.id
         old = self._rows.get(id)
         self._rows[id] = item
         if self._indexes:
-            self._move(item, old)
+            self._update_indexes(item, old)
         return old
 
     def remove(self, id: str) -> T | None:
         """Remove an object and return it."""
         if self._shared:
-            self._own()
+            self._copy_on_write()
         old = self._rows.pop(id, None)
         if old is not None:
             for name, index in self._indexes.items():
-                _take_out(index, self._reads[name](old), id)
+                _remove_from_index(index, self._reads[name](old), id)
         return old
 
     def capture(self) -> Mapping[str, T]:
@@ -184,18 +227,21 @@ class Table(Generic[T]):
         return self._rows
 
     def check_invariants(self) -> None:
-        """Assert I3 in both directions. Walks the whole table, so use it only in tests."""
-        assert all(id == item.id for id, item in self._rows.items())
-        assert self._indexes == {name: self._build(name) for name in self._indexes}
+        """Assert that the indexes and the rows agree (invariant I3).
 
-    def _build(self, name: str) -> _Index:
+        This scans the whole table, so use it only in tests.
+        """
+        assert all(id == item.id for id, item in self._rows.items())
+        assert self._indexes == {name: self._build_index(name) for name in self._indexes}
+
+    def _build_index(self, name: str) -> _Index:
         read = self._reads[name]
         index: _Index = {}
         for id, item in self._rows.items():
             index.setdefault(read(item), {})[id] = None
         return index
 
-    def _move(self, item: T, old: T | None) -> None:
+    def _update_indexes(self, item: T, old: T | None) -> None:
         """Update the indexes for a new or changed object."""
         for name, index in self._indexes.items():
             read = self._reads[name]
@@ -204,15 +250,15 @@ class Table(Generic[T]):
                 before = read(old)
                 if before == value:
                     continue
-                _take_out(index, before, item.id)
+                _remove_from_index(index, before, item.id)
             index.setdefault(value, {})[item.id] = None
 
-    def _own(self) -> None:
+    def _copy_on_write(self) -> None:
         self._rows = dict(self._rows)
         self._shared = False
 
 
-def _take_out(index: _Index, value: Hashable, id: str) -> None:
+def _remove_from_index(index: _Index, value: Hashable, id: str) -> None:
     entry = index[value]
     del entry[id]
     if not entry:
@@ -238,19 +284,19 @@ class Tables:
         return self.table(kind).find(selector)
 
     def since(self, before: Tables) -> tuple[Change, ...]:
-        """Return the changes that lead from other tables to these: deletions first."""
-        gone: list[Change] = []
-        put: list[Change] = []
+        """Return the changes from the earlier tables `before` to these tables, deletions first."""
+        deletions: list[Change] = []
+        upserts: list[Change] = []
         for kind, table in self._tables.items():
             old, new = before._tables[kind]._rows, table._rows
-            gone += [Deleted(old[id]) for id in sorted(old) if id not in new]
+            deletions += [Deleted(old[id]) for id in sorted(old) if id not in new]
             for id in sorted(new):
-                item, was = new[id], old.get(id)
-                if was is None:
-                    put.append(Created(item))
-                elif was != item:
-                    put.append(Updated(item, was))
-        return (*gone, *put)
+                item, previous = new[id], old.get(id)
+                if previous is None:
+                    upserts.append(Created(item))
+                elif previous != item:
+                    upserts.append(Updated(item, previous))
+        return (*deletions, *upserts)
 
     def check_invariants(self) -> None:
         """Assert the invariants of every table."""
@@ -259,10 +305,15 @@ class Tables:
 
 
 class Tx:
-    """The reads and writes of one write function.
+    """A transaction: an overlay on the committed tables that sees its own writes.
 
-    `version` is the commit index at the start of the transaction; every object that it writes gets
-    this version. `now` is the proposing manager's time.
+    `Store` creates a transaction for each `Write`, and proposes its `changes` afterwards.
+
+    Args:
+        tables: The committed tables, which the transaction doesn't modify.
+        version: The commit index at the start of the transaction. Every object that the transaction
+            writes gets this version.
+        now: The proposing manager's time, for the objects' timestamps.
     """
 
     def __init__(self, tables: Tables, version: int, now: Now) -> None:
@@ -272,65 +323,94 @@ class Tx:
         self.version = version
         self.now = now
         self.changes: list[ObjectChange] = []
+        """The changes made so far, in order."""
 
     def get(self, kind: type[T], id: str) -> T | None:
-        """Return the object with this id as this transaction sees it, or None."""
+        """Return an object as this transaction sees it, or None if it doesn't exist.
+
+        Args:
+            kind: The object's class, such as `Task`.
+            id: The object's id.
+        """
         overlay: dict[str, T | None] | None = self._overlay.get(kind)
         return overlay[id] if overlay and id in overlay else self._tables.get(kind, id)
 
     def find(self, kind: type[T], selector: Selector = None) -> list[T]:
-        """Return the objects that match a selector, as this transaction sees them, by id."""
+        """Return the objects that match a selector, as this transaction sees them, sorted by id.
+
+        Args:
+            kind: The objects' class, such as `Task`.
+            selector: The result of a `by_*` function, or None for all objects of the class.
+        """
         committed = self._tables.find(kind, selector)
         overlay: dict[str, T | None] = self._overlay.get(kind, {})
         if not overlay:
             return committed
-        found = {item.id: item for item in committed if item.id not in overlay}
-        written = {id: item for id, item in overlay.items() if item is not None}
+        matches = {item.id: item for item in committed if item.id not in overlay}
+        own_writes = {id: item for id, item in overlay.items() if item is not None}
         if selector is not None:
             name, value = selector
             read = INDEXES[kind].get(name)
-            written = {id: item for id, item in written.items() if read and read(item) == value}
-        found |= written
-        return [found[id] for id in sorted(found)]
+            own_writes = {
+                id: item for id, item in own_writes.items() if read and read(item) == value
+            }
+        matches |= own_writes
+        return [matches[id] for id in sorted(matches)]
 
     def create(self, item: T) -> T:
-        """Add an object and return it as stored.
+        """Create an object.
+
+        Args:
+            item: The new object, with its id set.
+
+        Returns:
+            The object as stored, with its version and timestamps.
 
         Raises:
-            ObjectExists: the id is taken.
-            NameConflict: another object of the kind has this name.
+            ObjectExists: An object of this kind already has the id.
+            NameConflict: Another object of this kind has the name. Tasks and nodes are exempt.
         """
         if self.get(type(item), item.id) is not None:
             raise ObjectExists("object already exists")
-        return self._put(item, item.meta.created_at or self.now.wall)
+        return self._put_object(item, item.meta.created_at or self.now.wall)
 
     def update(self, item: T) -> T:
-        """Replace an object that was read in this transaction and return it as stored.
+        """Replace an object, with optimistic concurrency control.
+
+        Args:
+            item: The modified object. Its `meta.version` must equal the stored version.
+
+        Returns:
+            The object as stored, with its new version and timestamp.
 
         Raises:
-            NotFound: no such object.
-            SequenceConflict: the object was changed since it was read.
-            NameConflict: another object of the kind has this name.
+            NotFound: The object doesn't exist.
+            SequenceConflict: The object has changed since it was read.
+            NameConflict: Another object of this kind has the name. Tasks and nodes are exempt.
         """
         stored = self.get(type(item), item.id)
         if stored is None:
             raise NotFound("object does not exist")
         if stored.meta.version != item.meta.version:
             raise SequenceConflict("update out of sequence")
-        return self._put(item, stored.meta.created_at)
+        return self._put_object(item, stored.meta.created_at)
 
     def delete(self, kind: type[T], id: str) -> None:
         """Delete an object.
 
+        Args:
+            kind: The object's class, such as `Task`.
+            id: The object's id.
+
         Raises:
-            NotFound: no such object.
+            NotFound: The object doesn't exist.
         """
         if self.get(kind, id) is None:
             raise NotFound("object does not exist")
         self._overlay.setdefault(kind, {})[id] = None
         self.changes.append(Remove(KIND_NAMES[kind], id))
 
-    def _put(self, item: T, created: int) -> T:
+    def _put_object(self, item: T, created: int) -> T:
         if not isinstance(item, Task | Node):
             for other in self.find(type(item), by_name(item.spec.name)):
                 if other.id != item.id:

@@ -1,4 +1,4 @@
-"""The access table: which identities may send which messages.
+"""The authorization table: the identities that may send each type of message.
 
                 no certificate   worker   manager   client of this manager's socket
     ANYONE            yes          yes      yes
@@ -14,8 +14,9 @@ Invariants:
     I1. The table contains every message of the codec (checked at import).
 
 Source: swarmkit api/*.proto (tls_authorization), ca/auth.go (AuthorizeForwardedRoleAndOrg).
-Not here: the owner of a task or session (checked by the dispatcher), removed nodes
-(`manager/ca/server.py`).
+
+The dispatcher checks the ownership of tasks and sessions, and `manager/ca/server.py` handles
+removed nodes.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from simswarm.swarm.wire.raft_join import JoinRaftMessage
 
 
 class Access(IntEnum):
-    """The senders that a message is accepted from."""
+    """The authorization level that the sender of a message must have."""
 
     ANYONE = 0
     """Any sender, even without a certificate."""
@@ -45,7 +46,7 @@ class Access(IntEnum):
     """Every node of this swarm."""
     MANAGER = 2
     CALL = 3
-    """No node: clients send it, as a call."""
+    """Only clients, through the control API; never accepted from a node."""
 
 
 _GROUPS: tuple[tuple[Any, Access], ...] = (
@@ -66,11 +67,11 @@ ACCESS: Mapping[type, Access] = {
     RootCertificate: Access.ANYONE,
 }
 """The senders that each message is accepted from."""
-assert set(ACCESS) == set(get_args(Message)), "every message is in the table"
+assert set(ACCESS) == set(get_args(Message)), "ACCESS must list exactly the types in Message"
 
 
-def may_send(identity: Identity, kind: type, cluster_id: str) -> bool:
-    """True if an identity may send this kind of message to a node of the swarm `cluster_id`.
+def is_authorized_sender(identity: Identity, kind: type, cluster_id: str) -> bool:
+    """Return True if a peer is authorized to send this message type within the given cluster.
 
     An empty `cluster_id` means that the receiver knows its swarm only by the root certificate.
     """

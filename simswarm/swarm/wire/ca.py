@@ -1,4 +1,4 @@
-"""Messages by which a node gets its certificate: the swarm's root, a request, its status.
+"""The messages with which a node fetches the root CA and requests its certificate.
 
     joiner ──GetRoot──> RootCertificate                       (compared with the join token)
            ──IssueCertificate(request, token)──> CertificateRequested(node id)
@@ -7,7 +7,8 @@
 A node renews its certificate in the same way, but without a token.
 
 Source: swarmkit api/ca.proto.
-Not here: the rules for issuing (`manager/ca/`), the joiner's side (`node/enrolment.py`).
+
+Certificates are issued in `manager/ca/`. The joining node's side is in `node/enrolment.py`.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from simswarm.swarm.model.specs import Availability
 
 
 class GetRoot(Value, frozen=True, tag=100):
-    """Ask for the swarm's root certificate. Answer: `RootCertificate`."""
+    """Ask for the swarm's root certificate. Response: `RootCertificate`."""
 
 
 class RootCertificate(Value, frozen=True, tag=101):
-    """The root certificate, in PEM, whose digest is in the join tokens."""
+    """The swarm's root CA certificate in PEM format; join tokens contain its digest."""
 
     trust: bytes
 
 
 class IssueCertificate(Value, frozen=True, tag=102):
-    """Request a certificate. Answer: `CertificateRequested` or `CertificateRefused`."""
+    """Request a certificate. Response: `CertificateRequested` or `CertificateRefused`."""
 
     request: bytes
     """PKCS#10, in PEM."""
@@ -38,13 +39,13 @@ class IssueCertificate(Value, frozen=True, tag=102):
 
 
 class CertificateRequested(Value, frozen=True, tag=103):
-    """The request was accepted; the certificate will be issued for this node."""
+    """The CA's response that it has accepted a node's certificate signing request."""
 
     node_id: str
 
 
 class GetCertificate(Value, frozen=True, tag=104):
-    """Get the node's certificate. Answer: `CertificateIssued` or `CertificateRefused`."""
+    """Get the node's certificate. Response: `CertificateIssued` or `CertificateRefused`."""
 
     node_id: str
 
@@ -58,7 +59,10 @@ class CertificateIssued(Value, frozen=True, tag=105):
 
 
 class CertificateRefused(Value, frozen=True, tag=106):
-    """The request failed, perhaps only for now. Codes are those of the control API."""
+    """The CA's response that a certificate request has failed, possibly temporarily.
+
+    `code` is a control API error code.
+    """
 
     code: str
     message: str

@@ -1,4 +1,4 @@
-"""The registry of messages: class ↔ tag ↔ canonical bytes, for networks, disks and traces.
+"""The codec that serializes messages and log records as canonical MessagePack.
 
 A frame is `format version (1 byte) · feature level of the sender (1 byte) · MessagePack array`,
 whose first element is the class's tag. There are no maps: the same value has one encoding.
@@ -11,7 +11,7 @@ Invariants:
         known message are skipped: a newer version has added them.
     I4. `decode` raises nothing but `RemoteProtocolError`, whatever the bytes.
 
-Not here: how records are framed in files (`base/records.py`).
+The framing of records in files is implemented in `base/records.py`.
 """
 
 from __future__ import annotations
@@ -45,7 +45,9 @@ FORMAT_VERSION = 1
 _TAG_AT = 3
 """The position of the tag in a frame."""
 FEATURE_LEVEL = 1
-"""Increase it for a version with new messages. They are used once every manager announces it."""
+"""The protocol's feature level. Increase it when adding messages, which may be used only once every
+manager announces the new level.
+"""
 
 Message = (
     RaftMessage
@@ -70,11 +72,13 @@ class Proposal(Value, frozen=True):
     request: int
     """Unique in the cluster: the leader's term, and the number of its proposal in that term."""
     name: str
-    """The name of the write, for people who read the log."""
+    """The name of the write, which makes the log human-readable."""
     changes: tuple[ObjectChange, ...]
 
 
-assert max(kind.__struct_config__.tag for kind in get_args(Message)) < 128, "a tag is one byte"
+assert max(kind.__struct_config__.tag for kind in get_args(Message)) < 128, (
+    "message tags must be below 128 to be encoded in one byte"
+)
 DECODE_ERRORS = (msgspec.DecodeError, ValueError, RecursionError)
 """Exceptions when decoding untrusted bytes; RecursionError if they are nested too deeply."""
 
@@ -95,7 +99,7 @@ def decode(frame: bytes) -> Message:
     """Decode a frame.
 
     Raises:
-        RemoteProtocolError: another format version, or not the encoding of any message.
+        RemoteProtocolError: Another format version, or not the encoding of any message.
     """
     if len(frame) < 3 or frame[0] != FORMAT_VERSION:
         raise RemoteProtocolError("frame of an unknown format version")
@@ -106,8 +110,8 @@ def decode(frame: bytes) -> Message:
     return message
 
 
-def tag_of(frame: bytes) -> int:
-    """Read the tag of a frame's message without decoding it; 0 if there is none."""
+def peek_tag(frame: bytes) -> int:
+    """Return the type tag of an encoded message without decoding it, or 0 if there is no tag."""
     try:
         return frame[_TAG_AT]
     except IndexError:
@@ -115,14 +119,14 @@ def tag_of(frame: bytes) -> int:
 
 
 def tags(*kinds: Any) -> bytes:
-    """Return the tags of these message classes, one byte each, to compare with `tag_of`."""
+    """Return the one-byte type tags of the given message classes."""
     return bytes([kind.__struct_config__.tag for kind in kinds])
 
 
-def term_of(frame: bytes) -> Term:
+def decode_term(frame: bytes) -> Term:
     """Return the term of the Raft message in a frame."""
     message = decode(frame)
-    assert isinstance(message, RaftMessage), "only Raft's messages have a term"
+    assert isinstance(message, RaftMessage), "expected a Raft message; other messages have no term"
     return message.term
 
 
@@ -130,8 +134,8 @@ encode_record: Callable[[LogRecord], bytes] = _encode
 """Encode a log record."""
 
 
-def encode_beginning(index: Index, term: Term) -> bytes:
-    """Encode the start of a log that begins after a snapshot, as a snapshot without content.
+def encode_log_start(index: Index, term: Term) -> bytes:
+    """Encode the record that starts a log after a snapshot: a snapshot without data.
 
     Checkers read it to know where the log begins.
     """
@@ -142,7 +146,7 @@ def decode_records(batch: bytes) -> tuple[LogRecord, ...]:
     """Decode log records that are stored in one MessagePack array.
 
     Raises:
-        StorageCorrupt: the checksum was right, but the content is unknown.
+        StorageCorrupt: The checksum was right, but the content is unknown.
     """
     try:
         records: tuple[LogRecord, ...] = _batches.decode(batch)
@@ -153,7 +157,7 @@ def decode_records(batch: bytes) -> tuple[LogRecord, ...]:
 
 def encode_proposal(proposal: Proposal) -> bytes:
     """Encode a proposal as a log entry's data."""
-    # a copy for the log, because msgspec's result occupies up to half as much again
+    # Copy the bytes, because the log keeps them and msgspec over-allocates by up to 50%.
     return bytes(memoryview(_encode(proposal)))
 
 
@@ -161,7 +165,7 @@ def decode_proposal(data: bytes) -> Proposal:
     """Decode the proposal in a log entry.
 
     Raises:
-        StorageCorrupt: a change that this version doesn't know. Stop then; never skip it.
+        StorageCorrupt: The entry can't be decoded. The caller must halt, and never skip it.
     """
     try:
         return _proposals.decode(data)

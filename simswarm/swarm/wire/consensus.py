@@ -1,4 +1,4 @@
-"""Messages between Raft members besides Raft's own: snapshot transfer, removal.
+"""Transport messages between Raft members: snapshot transfer, and notice of removal.
 
 A leader sends a snapshot in chunks (`SnapshotChunk`) on a separate stream. The receiver reports
 when it has all of them (`SnapshotStatus`). This isn't Raft's acknowledgement yet, which waits for
@@ -15,7 +15,7 @@ from simswarm.swarm.raft.messages import Index, Membership, PeerMessage, RaftID,
 
 
 class SnapshotChunk(PeerMessage, frozen=True, tag=120):
-    """One chunk of a leader's snapshot; all chunks together replace an `InstallSnapshot`."""
+    """One chunk of an `InstallSnapshot` message that was split for transfer."""
 
     index: Index
     index_term: Term
@@ -29,14 +29,17 @@ class SnapshotChunk(PeerMessage, frozen=True, tag=120):
 
 
 class SnapshotStatus(PeerMessage, frozen=True, tag=121):
-    """All chunks of a snapshot have arrived, or they could not be assembled."""
+    """A follower's report that it received a complete snapshot, or failed to assemble it."""
 
     index: Index
     arrived: bool
 
 
 class MemberRemoved(Value, frozen=True, tag=122):
-    """The member `target` was removed from the group and must stop asking for votes."""
+    """A notification that the member `target` was removed from the Raft group.
+
+    The member must stop requesting votes.
+    """
 
     source: RaftID
     target: RaftID

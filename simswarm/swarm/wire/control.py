@@ -1,11 +1,13 @@
-"""The control API: the requests of clients to a manager, and the answers.
+"""The messages of Swarm's control API: client requests to a manager, and their responses.
 
-A request arrives as `Call.frame` and is answered by one `Reply.frame` with its result or
-`CallFailed`. A manager that doesn't lead forwards it to the leader. Logs, changes and events are
-answered by many replies.
+A request arrives as `Call.frame` and gets one `Reply.frame` with its result or
+`CallFailed`. Other managers forward requests to the leader. Logs, changes and events are
+streamed as multiple replies.
 
-Source: swarmkit api/control.proto. Not here: logs (`logs.py`), object changes and events
-(`watch.py`); names and id prefixes, which `docker/client/` resolves.
+Source: swarmkit api/control.proto.
+
+Log messages are defined in `logs.py`, and watches and events in `watch.py`. Names and id prefixes
+are resolved in `docker/client/`.
 """
 
 from __future__ import annotations
@@ -42,33 +44,35 @@ from simswarm.swarm.wire.watch import EventBatch, FollowEvents, Watch, WatchMess
 
 
 class CreateService(Value, frozen=True, tag=40):
-    """Create a service. Answer: `ServiceResult`."""
+    """Create a service. Response: `ServiceResult`."""
 
     spec: ServiceSpec
-    name_it: bool = False
+    generate_name: bool = False
     """Generate a name if the spec has none."""
 
 
 class RestoreService(Value, frozen=True, tag=56):
-    """Create a service whose first tasks are meant for certain nodes. Answer: `ServiceResult`.
+    """Create a service and choose the nodes of its first tasks. Response: `ServiceResult`.
 
-    Docker has no such request; it gives the copy of a real swarm its tasks.
+    Docker has no such request. It recreates the task placement of a real swarm in a simulation.
     """
 
     spec: ServiceSpec
     places: tuple[tuple[int, str], ...]
-    """Slots and node ids."""
+    """Pairs of slot number and node id."""
 
 
 class Update(Value, frozen=True):
-    """The first fields of every update: the object's id, and the version that was read."""
+    """Base class of update requests: the object's id, and the version that the client read."""
 
     id: str
     version: int
 
 
 class UpdateService(Update, frozen=True, tag=41):
-    """Replace a service's spec; `version` is the one that was read. Answer: `ServiceResult`.
+    """A request to replace a service's spec. Response: `ServiceResult`.
+
+    `version` is the object version that the client last read.
 
     `rollback` restores the previous spec. `spec` is then validated but not used, so send the
     current one, as docker does.
@@ -83,13 +87,13 @@ class UpdateService(Update, frozen=True, tag=41):
 
 
 class RemoveService(Value, frozen=True, tag=42):
-    """Remove a service by id. Answer: `Removed`."""
+    """Remove a service by id. Response: `Removed`."""
 
     id: str
 
 
 class ListServices(Value, frozen=True, tag=43):
-    """List services by name, id or id prefix; all if no filter is given. Answer: `ServiceList`."""
+    """List services, optionally filtered by name, id or id prefix. Response: `ServiceList`."""
 
     names: tuple[str, ...] = ()
     ids: tuple[str, ...] = ()
@@ -98,14 +102,14 @@ class ListServices(Value, frozen=True, tag=43):
 
 
 class ListTasks(Value, frozen=True, tag=44):
-    """List the tasks of these services and nodes (ids); empty: all. Answer: `TaskList`."""
+    """List tasks, optionally filtered by service id and node id. Response: `TaskList`."""
 
     service_ids: tuple[str, ...] = ()
     node_ids: tuple[str, ...] = ()
 
 
 class ListNodes(Value, frozen=True, tag=45):
-    """List nodes by name, id or id prefix; all if no filter is given. Answer: `NodeList`."""
+    """List nodes, optionally filtered by name, id or id prefix. Response: `NodeList`."""
 
     names: tuple[str, ...] = ()
     ids: tuple[str, ...] = ()
@@ -114,17 +118,20 @@ class ListNodes(Value, frozen=True, tag=45):
 
 
 class UpdateNode(Update, frozen=True, tag=46):
-    """Replace a node's spec; `version` is the one that was read. Answer: `NodeResult`."""
+    """A request to replace a node's spec. Response: `NodeResult`.
+
+    `version` is the object version that the client last read.
+    """
 
     spec: NodeSpec
 
 
 class GetCluster(Value, frozen=True, tag=47):
-    """Get the cluster object. Answer: `ClusterResult`."""
+    """Get the cluster object. Response: `ClusterResult`."""
 
 
 class Rotate(IntEnum):
-    """The secrets of a swarm that can be replaced by new ones."""
+    """The swarm credentials that can be rotated: the join tokens and the unlock key."""
 
     WORKER_TOKEN = 0
     MANAGER_TOKEN = 1
@@ -132,47 +139,50 @@ class Rotate(IntEnum):
 
 
 class UpdateCluster(Update, frozen=True, tag=48):
-    """Replace the cluster's spec; `version` is the one that was read. Answer: `ClusterResult`."""
+    """A request to replace the cluster's spec. Response: `ClusterResult`.
+
+    `version` is the object version that the client last read.
+    """
 
     spec: ClusterSpec
     rotate: tuple[Rotate, ...] = ()
 
 
 class GetUnlockKey(Value, frozen=True, tag=58):
-    """Get the key that unlocks managers after a restart. Answer: `UnlockKey`."""
+    """Get the key that unlocks managers after a restart. Response: `UnlockKey`."""
 
 
 class CreateNetwork(Value, frozen=True, tag=50):
-    """Create a network. Answer: `NetworkResult`."""
+    """Create a network. Response: `NetworkResult`."""
 
     spec: NetworkSpec
 
 
 class RemoveNetwork(Value, frozen=True, tag=51):
-    """Remove a network by id. Answer: `Removed`."""
+    """Remove a network by id. Response: `Removed`."""
 
     id: str
 
 
 class ListNetworks(Value, frozen=True, tag=52):
-    """List networks by name or id; empty: all. Answer: `NetworkList`."""
+    """List networks, optionally filtered by name or id. Response: `NetworkList`."""
 
     names: tuple[str, ...] = ()
     ids: tuple[str, ...] = ()
 
 
 class GetInfo(Value, frozen=True, tag=96):
-    """Ask a node about itself. Every node answers, whatever its role. Answer: `Info`."""
+    """A request for a node's own swarm status, served by managers and workers. Response: `Info`."""
 
 
 class UnlockSwarm(Value, frozen=True, tag=49):
-    """Unlock a restarted manager with a key in the form `SWMKEY-1-…`. Answer: `Unlocked`."""
+    """Unlock a restarted manager with a key in the form `SWMKEY-1-…`. Response: `Unlocked`."""
 
     key: str
 
 
 class LeaveSwarm(Value, frozen=True, tag=75):
-    """Leave the swarm and delete this node's swarm state. Answer: `Left`.
+    """Leave the swarm and delete this node's swarm state. Response: `Left`.
 
     Managers leave only with `force`. The swarm isn't informed.
     """
@@ -181,7 +191,7 @@ class LeaveSwarm(Value, frozen=True, tag=75):
 
 
 class JoinSwarm(Value, frozen=True, tag=76):
-    """Join a swarm with this node. Answer: `Info`, once it has joined."""
+    """A request that the receiving node join a swarm. Response: `Info`, after it has joined."""
 
     managers: tuple[str, ...]
     """Addresses of managers."""
@@ -190,40 +200,46 @@ class JoinSwarm(Value, frozen=True, tag=76):
 
 
 class ForceNewCluster(Value, frozen=True, tag=78):
-    """Create a new cluster of this manager alone, after the loss of a majority.
+    """A request to recover from quorum loss by forming a new single-manager cluster.
 
-    Answer: `Info`, once it leads.
+    Response: `Info`, once it is leader.
     """
 
 
 class InitSwarm(Value, frozen=True, tag=79):
-    """Create a swarm with this node as its only manager. Answer: `Info`, once it leads."""
+    """A request to create a swarm with the receiving node as its only manager.
+
+    Response: `Info`, after the node has become the leader.
+    """
 
     spec: ClusterSpec | None = None
-    """The swarm's settings; None: those that the node was configured with."""
+    """The swarm's settings, or None to use the node's configured defaults."""
 
 
 class RemoveNode(Value, frozen=True, tag=59):
-    """Remove a node by id; `force`: even if it is ready. Answer: `Removed`."""
+    """A request to remove a node by id. Response: `Removed`.
+
+    With `force`, the node is removed even if its status is ready.
+    """
 
     id: str
     force: bool = False
 
 
 class ServiceResult(Value, frozen=True, tag=60):
-    """A service, as stored."""
+    """A control API response that contains one service."""
 
     service: Service
 
 
 class ServiceList(Value, frozen=True, tag=61):
-    """Services in order of id."""
+    """A control API response that lists services, sorted by id."""
 
     services: tuple[Service, ...]
 
 
 class TaskList(Value, frozen=True, tag=62):
-    """Tasks in order of id."""
+    """A control API response that lists tasks, sorted by id."""
 
     tasks: tuple[Task, ...]
 
@@ -241,32 +257,32 @@ class ManagerStatus(Value, frozen=True):
 
 
 class NodeList(Value, frozen=True, tag=63):
-    """Nodes in order of id, and the status of the managers among them."""
+    """A control API response that lists nodes, sorted by id, and the status of each manager."""
 
     nodes: tuple[Node, ...]
     managers: tuple[ManagerStatus, ...]
 
 
 class NodeResult(Value, frozen=True, tag=64):
-    """A node, as stored."""
+    """A control API response that contains one node."""
 
     node: Node
 
 
 class ClusterResult(Value, frozen=True, tag=65):
-    """The cluster, as stored."""
+    """A control API response that contains the cluster object."""
 
     cluster: Cluster
 
 
 class NetworkResult(Value, frozen=True, tag=70):
-    """A network, as stored."""
+    """A control API response that contains one network."""
 
     network: Network
 
 
 class NetworkList(Value, frozen=True, tag=71):
-    """Networks in order of id."""
+    """A control API response that lists networks, sorted by id."""
 
     networks: tuple[Network, ...]
 
@@ -280,69 +296,78 @@ class Info(Value, frozen=True, tag=97):
     node_id: str
     name: str
     controls: bool
-    """True if it is a manager."""
+    """True if the node is a manager (Docker's `ControlAvailable`)."""
     state: LocalNodeState = "active"
     error: str = ""
     """The reason for the states `error` and `locked`."""
 
     @property
     def bound(self) -> bool:
-        """True if it belongs to a swarm, even if it is still joining, is locked, or has failed."""
+        """True if the node belongs to a swarm, even if it is still joining, locked or failed."""
         return self.state != "inactive"
 
 
 class Removed(Value, frozen=True, tag=66):
-    """The object with this id was removed."""
+    """A control API response confirming that the object with this id was removed."""
 
     id: str
 
 
 class Left(Value, frozen=True, tag=77):
-    """The node has left the swarm."""
+    """A control API response confirming that the node has left the swarm."""
 
 
 class CallFailed(Value, frozen=True, tag=67):
-    """The request was refused, or its outcome is unknown. `code` is one of `base.errors`."""
+    """A control API error response: the request was refused, or its outcome is unknown.
+
+    `code` is the code of an exception in `base.errors`.
+    """
 
     code: str
     message: str
 
 
 class UnlockKey(Value, frozen=True, tag=69):
-    """The key in the form `SWMKEY-1-…`; empty if managers aren't locked."""
+    """A control API response with the unlock key (`SWMKEY-1-…`), empty if autolock is off."""
 
     key: str
 
 
 class Unlocked(Value, frozen=True, tag=68):
-    """The manager is unlocked and starts."""
+    """A control API response confirming that the manager is unlocked and is starting."""
 
 
 # volumes
 
 
 class CreateVolume(Value, frozen=True, tag=10):
-    """Create a cluster volume. Answer: `VolumeResult`, before its plugin has created it."""
+    """A request to create a cluster volume. Response: `VolumeResult`.
+
+    The response is sent before the CSI plugin has created the volume.
+    """
 
     spec: VolumeSpec
 
 
 class UpdateVolume(Update, frozen=True, tag=11):
-    """Change its labels or availability; `version` is the one read. Answer: `VolumeResult`."""
+    """Change a cluster volume's labels or availability. Response: `VolumeResult`."""
 
     spec: VolumeSpec
 
 
 class RemoveVolume(Value, frozen=True, tag=12):
-    """Remove a cluster volume. Answer: `Removed`, before its plugin has removed it."""
+    """A request to remove a cluster volume. Response: `Removed`.
+
+    The response is sent before the CSI plugin has deleted the volume.
+    """
 
     id: str
     force: bool = False
-    """Remove it from the swarm at once, even if it is in use, and without asking the plugin."""
+    """If True, remove the volume immediately, even if it is in use, without calling its plugin."""
 
 
 class ListVolumes(Value, frozen=True, tag=13):
-    """List volumes by name, id prefix, group and driver; empty: any. Answer: `VolumeList`."""
+    """List volumes that match all non-empty filters. Response: `VolumeList`."""
 
     names: tuple[str, ...] = ()
     prefixes: tuple[str, ...] = ()
@@ -351,13 +376,13 @@ class ListVolumes(Value, frozen=True, tag=13):
 
 
 class VolumeResult(Value, frozen=True, tag=14):
-    """A cluster volume, as stored."""
+    """A control API response that contains one cluster volume."""
 
     volume: Volume
 
 
 class VolumeList(Value, frozen=True, tag=15):
-    """Volumes in order of id."""
+    """A control API response that lists cluster volumes, sorted by id."""
 
     volumes: tuple[Volume, ...]
 
@@ -365,35 +390,35 @@ class VolumeList(Value, frozen=True, tag=15):
 VolumeRequest = CreateVolume | UpdateVolume | RemoveVolume | ListVolumes
 
 
-# secrets and configs, which have the same requests; answers never contain a secret's payload
+# secrets and configs, which have the same requests; responses never contain a secret's payload
 
 
 class CreateSecretOrConfig(Value, frozen=True, tag=90):
-    """Create a secret or config. Answer: `SecretOrConfigResult`."""
+    """Create a secret or config. Response: `SecretOrConfigResult`."""
 
     kind: SecretOrConfigKind
     spec: SecretOrConfigSpec
 
 
 class UpdateSecretOrConfig(Value, frozen=True, tag=91):
-    """Change its labels; `version` is the one that was read. Answer: `SecretOrConfigResult`."""
+    """Change the labels of a secret or config. Response: `SecretOrConfigResult`."""
 
     kind: SecretOrConfigKind
     id: str
     version: int
     spec: SecretOrConfigSpec
-    """Without data: the payload can't be changed."""
+    """The new spec, without data, because the payload is immutable."""
 
 
 class RemoveSecretOrConfig(Value, frozen=True, tag=92):
-    """Remove a secret or config by id. Answer: `Removed`."""
+    """Remove a secret or config by id. Response: `Removed`."""
 
     kind: SecretOrConfigKind
     id: str
 
 
 class ListSecretsOrConfigs(Value, frozen=True, tag=93):
-    """List secrets or configs by name or id; empty: all. Answer: `SecretOrConfigList`."""
+    """List secrets or configs, optionally by name or id. Response: `SecretOrConfigList`."""
 
     kind: SecretOrConfigKind
     names: tuple[str, ...] = ()
@@ -401,13 +426,13 @@ class ListSecretsOrConfigs(Value, frozen=True, tag=93):
 
 
 class SecretOrConfigResult(Value, frozen=True, tag=94):
-    """A secret or config, as stored."""
+    """A control API response that contains one secret or config."""
 
     item: Secret | Config
 
 
 class SecretOrConfigList(Value, frozen=True, tag=95):
-    """Secrets or configs, in order of id."""
+    """A control API response that lists secrets or configs, sorted by id."""
 
     secrets_and_configs: tuple[Secret | Config, ...]
 
@@ -421,50 +446,50 @@ SecretOrConfigRequest = (
 
 
 class CreateExtension(Value, frozen=True, tag=1):
-    """Declare a kind of resources. Answer: `ExtensionResult`."""
+    """A request to register a custom resource type. Response: `ExtensionResult`."""
 
     spec: ExtensionSpec
 
 
 class GetExtension(Value, frozen=True, tag=2):
-    """Get an extension by id. Answer: `ExtensionResult`."""
+    """Get an extension (a custom resource type) by id. Response: `ExtensionResult`."""
 
     id: str
 
 
 class RemoveExtension(Value, frozen=True, tag=3):
-    """Remove an extension by id. Answer: `Removed`."""
+    """Remove an extension (a custom resource type) by id. Response: `Removed`."""
 
     id: str
 
 
 class CreateResource(Value, frozen=True, tag=4):
-    """Create a resource. Answer: `ResourceResult`."""
+    """Create a custom resource. Response: `ResourceResult`."""
 
     spec: ResourceSpec
 
 
 class UpdateResource(Update, frozen=True, tag=5):
-    """Change its labels and payload; `version` is the one read. Answer: `ResourceResult`."""
+    """Change a custom resource's labels and payload. Response: `ResourceResult`."""
 
     spec: ResourceSpec
     """An empty payload leaves the old one in place."""
 
 
 class GetResource(Value, frozen=True, tag=6):
-    """Get a resource by id. Answer: `ResourceResult`."""
+    """Get a custom resource by id. Response: `ResourceResult`."""
 
     id: str
 
 
 class RemoveResource(Value, frozen=True, tag=7):
-    """Remove a resource by id. Answer: `Removed`."""
+    """Remove a custom resource by id. Response: `Removed`."""
 
     id: str
 
 
 class ListResources(Value, frozen=True, tag=8):
-    """List resources by name, name prefix or id prefix; empty: all. Answer: `ResourceList`.
+    """List custom resources, with optional filters. Response: `ResourceList`.
 
     `kind` and `labels` restrict the result further.
     """
@@ -479,19 +504,19 @@ class ListResources(Value, frozen=True, tag=8):
 
 
 class ExtensionResult(Value, frozen=True, tag=16):
-    """An extension, as stored."""
+    """A control API response that contains one extension (a custom resource type)."""
 
     extension: Extension
 
 
 class ResourceResult(Value, frozen=True, tag=17):
-    """A resource, as stored."""
+    """A control API response that contains one custom resource."""
 
     resource: Resource
 
 
 class ResourceList(Value, frozen=True, tag=18):
-    """Resources in order of id."""
+    """A control API response that lists custom resources, sorted by id."""
 
     resources: tuple[Resource, ...]
 
@@ -526,7 +551,7 @@ Request = (
     | VolumeRequest
 )
 LocalRequest = GetInfo | LeaveSwarm | JoinSwarm | ForceNewCluster | InitSwarm | Watch | FollowEvents
-"""Requests that a node answers itself, without asking the leader."""
+"""Requests that a node handles itself, without forwarding them to the leader."""
 Result = (
     Left
     | ServiceResult

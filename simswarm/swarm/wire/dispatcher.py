@@ -3,7 +3,9 @@
 The agent opens a session; all later messages contain its id. An agent may talk to any manager,
 which forwards the messages to the leader (`forwarding`).
 
-Source: swarmkit api/dispatcher.proto. Not here: the messages about logs (`logs.py`).
+Source: swarmkit api/dispatcher.proto.
+
+Messages about container logs are defined in `logs.py`.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ from simswarm.swarm.wire.logs import PublishLogs, Subscription, Unsubscribe
 
 
 class AgentMessage(Value, frozen=True):
-    """The first fields of an agent's messages: its node and its session."""
+    """Base class of messages from an agent to the dispatcher, with its node and session ids."""
 
     node_id: str
     session_id: str
@@ -40,7 +42,10 @@ class OpenSession(AgentMessage, frozen=True, tag=80):
 
 
 class SessionMessage(Value, frozen=True, tag=81):
-    """The first answer to `OpenSession`; sent again whenever its content changes."""
+    """The dispatcher's response to `OpenSession`, with the session id and manager list.
+
+    The dispatcher sends it again whenever its content changes.
+    """
 
     session_id: str
     node: Node
@@ -56,50 +61,50 @@ class Heartbeat(AgentMessage, frozen=True, tag=82):
 
 
 class HeartbeatReply(Value, frozen=True, tag=83):
-    """The time until the next heartbeat is due."""
+    """The response to a heartbeat, with the time until the next one is due."""
 
     session_id: str
     period: Duration
 
 
 class OpenAssignments(AgentMessage, frozen=True, tag=84):
-    """Ask for the complete set of the node's tasks, and for all later changes."""
+    """An agent's subscription to its node's task assignments: the full set, then updates."""
 
 
 class AssignmentsKind(IntEnum):
-    """The effect of a message: it replaces the set of assignments, or changes it."""
+    """The type of an assignments message: a complete set, or an incremental update."""
 
     COMPLETE = 0
     INCREMENTAL = 1
 
 
 class AssignTask(Value, frozen=True, tag=1):
-    """Assign this task to the node, or update it there."""
+    """An assignment change that adds a task to a node, or updates the task."""
 
     task: Task
 
 
 class RemoveTask(Value, frozen=True, tag=2):
-    """The task is no longer assigned to the node."""
+    """An assignment change that removes a task from a node."""
 
     task_id: str
 
 
 class AssignSecretOrConfig(Value, frozen=True, tag=3):
-    """A secret or config that tasks of this node need."""
+    """An assignment change that delivers a secret or config needed by a node's tasks."""
 
     item: Secret | Config
 
 
 class ReleaseSecretOrConfig(Value, frozen=True, tag=4):
-    """No live task of the node needs this secret or config any more."""
+    """An assignment change that removes a secret or config that a node no longer needs."""
 
     kind: SecretOrConfigKind
     id: str
 
 
 class AssignVolume(Value, frozen=True, tag=5):
-    """A cluster volume was published to the node, which must now mount it for containers."""
+    """An assignment change that tells a node to mount a cluster volume published to it."""
 
     id: str
     plugin: str
@@ -108,7 +113,7 @@ class AssignVolume(Value, frozen=True, tag=5):
 
 
 class ReleaseVolume(Value, frozen=True, tag=6):
-    """The node must unmount this cluster volume, even if it doesn't know it."""
+    """An instruction to unmount a cluster volume, even if the node has no record of the volume."""
 
     id: str
     plugin: str
@@ -126,7 +131,11 @@ AssignmentChange = (
 
 
 class Assignments(Value, frozen=True, tag=85):
-    """Task assignments. `applies_to` is the previous message's `results_in`, or "" if complete."""
+    """A complete or incremental set of assignments, sent by the dispatcher to an agent.
+
+    In an incremental update, `applies_to` equals `results_in` of the previous message. In a
+    complete set, it is empty.
+    """
 
     session_id: str
     kind: AssignmentsKind
@@ -136,14 +145,17 @@ class Assignments(Value, frozen=True, tag=85):
 
 
 class UpdateTaskStatus(AgentMessage, frozen=True, tag=86):
-    """Report task states as (task id, status) pairs. The answer contains the same `request`."""
+    """An agent's report of task statuses, as (task id, status) pairs.
+
+    The response repeats the request number `request`.
+    """
 
     request: int
     updates: tuple[tuple[str, TaskStatus], ...]
 
 
 class TaskStatusAccepted(Value, frozen=True, tag=87):
-    """The status update with this number was accepted."""
+    """The dispatcher's acknowledgement of an `UpdateTaskStatus` message."""
 
     session_id: str
     request: int

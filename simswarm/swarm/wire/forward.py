@@ -13,7 +13,7 @@ from simswarm.swarm.base.values import Value
 
 
 class ToLeader(Value, frozen=True, tag=110):
-    """A frame that `origin` sent to this manager, forwarded to the leader."""
+    """A message from the node `origin` that a follower manager forwards to the leader."""
 
     origin: Address
     identity: Identity
@@ -21,7 +21,7 @@ class ToLeader(Value, frozen=True, tag=110):
 
 
 class FromLeader(Value, frozen=True, tag=111):
-    """A frame of the leader for `target`, which is connected to this manager."""
+    """A message from the leader that a follower manager relays to the node `target`."""
 
     target: Address
     frame: bytes
@@ -30,7 +30,7 @@ class FromLeader(Value, frozen=True, tag=111):
 
 
 class ForwardCall(Value, frozen=True, tag=112):
-    """A client's call; `id` is the forwarding manager's number for it."""
+    """A client request that a manager forwards to the leader, under its own request `id`."""
 
     id: int
     identity: Identity
@@ -38,27 +38,27 @@ class ForwardCall(Value, frozen=True, tag=112):
 
 
 class ForwardedResult(Value, frozen=True, tag=113):
-    """The answer to a forwarded call."""
+    """The final response to a forwarded call."""
 
     id: int
     frame: bytes
 
 
 class ForwardedPart(Value, frozen=True, tag=126):
-    """A part of the answer to a forwarded call; more will follow."""
+    """A part of a streamed response to a forwarded call; more will follow."""
 
     id: int
     frame: bytes
 
 
 class ForgetCall(Value, frozen=True, tag=127):
-    """The client no longer waits for the answer to a forwarded call, or for its remaining parts."""
+    """Cancel a forwarded call, because its client no longer waits for the response."""
 
     id: int
 
 
 class NotLeading(Value, frozen=True, tag=114):
-    """The receiver of `origin`'s message isn't the leader (any more): find the new one."""
+    """A manager's response that it can't handle a forwarded message, as it isn't the leader."""
 
     origin: Address = ""
 

@@ -18,39 +18,42 @@ from simswarm.swarm.model.objects import Task
 
 
 class LogSelector(Value, frozen=True):
-    """The selected logs: of these services, these tasks, and all tasks of these nodes; by id."""
+    """Selects the tasks whose logs are read, by service id, task id or node id."""
 
     services: tuple[str, ...] = ()
     tasks: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
 
     def matches(self, task: Task) -> bool:
-        """True if the selector includes a task."""
+        """Return True if the selector includes a task."""
         return (
             task.service_id in self.services or task.id in self.tasks or task.node_id in self.nodes
         )
 
 
 class LogOptions(Value, frozen=True):
-    """The part of each task's log to send."""
+    """Options that select which log lines of each task are sent."""
 
     follow: bool = False
     """Continue with new lines until the client disconnects."""
     tail: int | None = None
     """Number of lines from the end of the existing log; None: all."""
     since: Instant = 0
-    """By the nodes' wall clocks."""
+    """The earliest timestamp of the lines to send, on each node's wall clock."""
 
 
 class SubscribeLogs(Value, frozen=True, tag=53):
-    """Subscribe to logs. Answer: many `LogLines`, then `LogsEnded`."""
+    """Subscribe to logs. Response: many `LogLines`, then `LogsEnded`."""
 
     selector: LogSelector
     options: LogOptions = LogOptions()
 
 
 class LogLines(Value, frozen=True, tag=72):
-    """Lines of one task. The first answer has none and confirms the subscription."""
+    """A batch of one task's log lines, sent to a subscribed client.
+
+    The first response has no lines, and only confirms the subscription.
+    """
 
     node_id: str = ""
     service_id: str = ""
@@ -60,7 +63,7 @@ class LogLines(Value, frozen=True, tag=72):
 
 
 class LogsEnded(Value, frozen=True, tag=73):
-    """Every node has sent its whole log."""
+    """The final response to a log subscription, sent after every node has sent all of its logs."""
 
 
 class Subscription(Value, frozen=True, tag=123):
@@ -73,14 +76,17 @@ class Subscription(Value, frozen=True, tag=123):
 
 
 class Unsubscribe(Value, frozen=True, tag=124):
-    """Tell a node to stop publishing."""
+    """Tell a node to stop publishing logs for a subscription."""
 
     session_id: str
     id: int
 
 
 class PublishLogs(Value, frozen=True, tag=125):
-    """Lines of one of the node's tasks. Without lines: the node has sent everything."""
+    """A batch of one task's log lines, sent by the task's node.
+
+    A message without lines means that the node has sent all of its logs.
+    """
 
     node_id: str
     session_id: str

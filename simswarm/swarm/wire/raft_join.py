@@ -5,7 +5,7 @@
     leader ──(committed)──> RaftJoined ──> new manager
 
 Source: swarmkit api/raft.proto (RaftMembership.Join), api/health.proto. There a manager that
-doesn't lead forwards the request; here it answers with the leader's address.
+doesn't lead forwards the request; here it responds with the leader's address.
 """
 
 from __future__ import annotations
@@ -25,13 +25,16 @@ class JoinRaft(Value, frozen=True, tag=115):
 
 
 class RaftJoined(Value, frozen=True, tag=116):
-    """The sender of the request is now a member."""
+    """The response to `JoinRaft`, confirming that the requester is now a Raft member."""
 
     member: RaftMemberConfig
 
 
 class JoinRaftRefused(Value, frozen=True, tag=117):
-    """The request failed, perhaps only for now. If `leader` is set, ask there."""
+    """The response to a failed `JoinRaft` request; the failure may be temporary.
+
+    If `leader` is set, the requester should retry at that address.
+    """
 
     code: str
     message: str
@@ -39,11 +42,11 @@ class JoinRaftRefused(Value, frozen=True, tag=117):
 
 
 class MemberHealthCheck(Value, frozen=True, tag=118):
-    """Check that the leader can reach the given address."""
+    """The leader's probe of a joining manager, to verify that its address is reachable."""
 
 
 class MemberHealthy(Value, frozen=True, tag=119):
-    """Confirm that the address is reachable."""
+    """The response to `MemberHealthCheck`, which confirms that the manager is reachable."""
 
 
 JoinRaftMessage = JoinRaft | RaftJoined | JoinRaftRefused | MemberHealthCheck | MemberHealthy

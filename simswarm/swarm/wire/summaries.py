@@ -6,16 +6,19 @@ from simswarm.swarm.raft import messages as raft
 from simswarm.swarm.wire.consensus import MemberRemoved, SnapshotChunk, SnapshotStatus
 
 
-def raft_summary(message: object) -> str | None:
-    """Return a line such as `term 2, last entry 5 of term 1`; None for other protocols."""
+def summarize_raft_message(message: object) -> str | None:
+    """Summarize a Raft message in one line; return None for any other message.
+
+    An example is `term 2, last entry 5 of term 1`.
+    """
     if isinstance(message, MemberRemoved):
-        return "the receiver is no member any more"
+        return "the receiver was removed from the group"
     if not isinstance(message, raft.PeerMessage):
         return None
-    return ", ".join([f"term {message.term}", *_details(message)])
+    return ", ".join([f"term {message.term}", *_format_details(message)])
 
 
-def _details(message: raft.PeerMessage) -> list[str]:
+def _format_details(message: raft.PeerMessage) -> list[str]:
     match message:
         case raft.RequestVote() | raft.PreVote():
             return [f"last entry {message.last_index} of term {message.last_term}"]

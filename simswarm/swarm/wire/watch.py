@@ -1,6 +1,6 @@
 """Messages to follow committed changes of the swarm's objects, and `docker events`.
 
-    client ──Watch──────────> any manager, which answers from its own tables
+    client ──Watch──────────> any manager, which responds from its own tables
     client <──WatchMessage── … the first one is empty and confirms the watch; then one for each
                                commit with a matching change
 
@@ -8,7 +8,8 @@ Any node reports the events that it has seen.
 
 Source: swarmkit api/watch.proto; moby api/types/events. Swarm's filters by slot, desired state,
 membership and the objects that a service refers to are missing here.
-Not here: local events of the engine, such as those of containers.
+
+The engine's local events, such as container events, are not included.
 """
 
 from __future__ import annotations
@@ -47,15 +48,18 @@ class WatchEntry(Value, frozen=True):
     names: tuple[str, ...] = ()
     name_prefixes: tuple[str, ...] = ()
     service_ids: tuple[str, ...] = ()
-    """For tasks."""
+    """Service ids; applies only to tasks."""
     node_ids: tuple[str, ...] = ()
-    """For tasks."""
+    """Node ids; applies only to tasks."""
     roles: tuple[NodeRole, ...] = ()
-    """For nodes."""
+    """Roles; applies only to nodes."""
 
 
 class Watch(Value, frozen=True, tag=54):
-    """Follow the changes that match any of the entries. Answer: many `WatchMessage`."""
+    """A subscription to the store changes that match any of the filters in `entries`.
+
+    The response is a stream of `WatchMessage`.
+    """
 
     entries: tuple[WatchEntry, ...]
     resume_from: int | None = None
@@ -65,14 +69,14 @@ class Watch(Value, frozen=True, tag=54):
 
 
 class WatchEvent(Value, frozen=True):
-    """One change."""
+    """A committed change to one object, as reported to a watch."""
 
     action: WatchAction
     kind: KindName
     id: str
     object: StoredObject | None
-    """The object after the change, or before its removal. None: removed in the past, content
-    unknown.
+    """The object after the change, or before its removal. None for a past removal with unknown
+    content.
     """
     old: StoredObject | None = None
 
@@ -85,7 +89,7 @@ class WatchMessage(Value, frozen=True, tag=74):
 
 
 class SwarmEvent(Value, frozen=True):
-    """An event of one object."""
+    """An event about one swarm object, as shown by `docker events`."""
 
     at: Instant
     """Wall clock of the manager that wrote the change; for removals, of the node that reports
@@ -99,16 +103,19 @@ class SwarmEvent(Value, frozen=True):
 
 
 class FollowEvents(Value, frozen=True, tag=55):
-    """Subscribe to events. Answer: many `EventBatch`."""
+    """Subscribe to events. Response: many `EventBatch`."""
 
     since: Instant | None = None
-    """Begin with the remembered events from this time on."""
+    """Begin with the buffered events from this time on."""
     until: Instant | None = None
     """End at this time of the node's wall clock; None: never."""
 
 
 class EventBatch(Value, frozen=True, tag=98):
-    """Events in the order in which the node learned of them. `last`: no more will follow."""
+    """A batch of `docker events` events, in the order in which the node observed them.
+
+    `last` is True for the final batch.
+    """
 
     events: tuple[SwarmEvent, ...] = ()
     last: bool = False

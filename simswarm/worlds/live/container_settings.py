@@ -1,9 +1,10 @@
-"""Say what a live run does with each setting of a task: every field of `TaskSpec` is listed here.
+"""Classify each `TaskSpec` field: passed to Docker, handled by simswarm's nodes, or unsupported.
 
-A setting is passed on to the engine, used by the swarm itself, or left out and reported. Some of
-those that are passed on give a container power over its host; they need the user's permission.
+A setting is either passed to the Docker engine, handled by the swarm nodes, or omitted with a
+warning. Some settings that are passed to the engine give a container privileged access to its host,
+and require the user's permission.
 
-Not here: passing them on (`live/docker.py`), reporting them (`live/support.py`).
+Settings are passed to the engine in `docker.py`, and reported in `live/support.py`.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
 
 ALLOW_FLAG = "--allow-privileges"
 
-PASSED_ON = (
+PASSED_TO_ENGINE = (
     "container.image",
     "container.command",
     "container.args",
@@ -48,9 +49,9 @@ PASSED_ON = (
     "limits.nano_cpus",
     "limits.memory_bytes",
 )
-"""Fields that the engine gets when it creates the container."""
+"""Fields that are passed to the Docker engine when a container is created."""
 
-CARRIED_OUT_BY_NODES = (
+HANDLED_BY_NODES = (
     "container.stop_grace",
     "container.secrets",
     "container.configs",
@@ -62,59 +63,63 @@ CARRIED_OUT_BY_NODES = (
     "force_update",
     "runtime",
 )
-"""Fields on which managers and agents act, with the same code as in a simulation."""
+"""Fields that managers and agents handle, with the same code as in a simulation."""
 
 LEFT_OUT: Mapping[str, str] = {
     "container.options.isolation": "its isolation",
     "container.options.credential_spec": "its credential spec",
-    "container.options.security": "its SELinux, seccomp, AppArmor and no-new-privileges options",
+    "container.options.security": "the SELinux, seccomp, AppArmor and no-new-privileges options",
     "container.options.oom_score_adj": "its OOM score",
     "container.options.swap_bytes": "its swap limit",
     "container.options.swappiness": "its swappiness",
 }
-"""Field → its name in a message. The first two are for Windows."""
+"""Unsupported fields, with their descriptions for messages. The first two are Windows-only."""
 
 _HARMLESS_ULIMITS = ("core", "cpu", "data", "fsize", "locks", "nofile", "nproc", "rss", "stack")
-"""The others can grant real-time priority or memory that the host can't reclaim."""
+"""Ulimits that are always allowed; others can grant real-time priority or locked memory."""
 _TMPFS_FLAGS = frozenset(("", "size", "mode", "uid", "gid", "noexec", "nosuid", "nodev"))
 _SLOT_TEMPLATE = re.compile(r"\{\{ *\.Task\.Slot *\}\}")
-"""Expands to a number or a node's id, so it can't add a mount flag."""
+"""The `{{.Task.Slot}}` template. It expands to a number or node ID, never a mount flag."""
 _UNPRIVILEGED_MOUNTS = ("volume", "tmpfs", "cluster", "image", "npipe")
-"""Listed instead of `bind`, because dockerd also reads an empty type and other cases as `bind`."""
+"""An allowlist, because dockerd also accepts "" and other capitalizations for `bind`."""
 
 
-def left_out(task: TaskSpec) -> Iterator[str]:
-    """Yield the settings of a task that its live container doesn't get."""
+def list_ignored_settings(task: TaskSpec) -> Iterator[str]:
+    """Yield a description of each task setting that is not applied to its live container."""
     default = TaskSpec(ContainerSpec(""))
-    for field, words in LEFT_OUT.items():
+    for field, description in LEFT_OUT.items():
         if attrgetter(field)(task) != attrgetter(field)(default):
-            yield words
+            yield description
     for network in task.networks:
         if network.driver_options:
-            yield f"its options on the network '{network.target}'"
+            yield f"the attachment options for the network '{network.target}'"
     if any(option.startswith("ndots") for option in task.container.options.dns_options):
         yield "the DNS option ndots on overlay networks"
 
 
 def privileges(options: ContainerOptions, mounts: Iterable[ContainerMount]) -> list[str]:
-    """Return the settings that give a container more power over its host than it has by default.
+    """Return descriptions of the settings that give a container extra privileges on its host.
 
-    The mounts may contain templates. A template counts as the worst text that it can expand to:
-    labels and host names can change after this check, and Docker's agents don't check again.
+    Mounts may contain templates. A template is assumed to expand to the most dangerous value,
+    because labels and hostnames can change after this check, and Docker's agents don't check again.
     """
     security = options.security.options if options.security else []
     return [
-        *(f"security option {one[:40]}" for one in security if one != NO_NEW_PRIVILEGES),
+        *(f"security option {option[:40]}" for option in security if option != NO_NEW_PRIVILEGES),
         *([f"OOM score {options.oom_score_adj}"] if options.oom_score_adj < 0 else []),
         *(f"capability {name}" for name in options.capabilities_add),
         *(f"sysctl {name}" for name, _ in options.sysctls),
-        *(f"ulimit {one.name}" for one in options.ulimits if one.name not in _HARMLESS_ULIMITS),
-        *filter(None, map(_mount_privilege, mounts)),
+        *(
+            f"ulimit {ulimit.name}"
+            for ulimit in options.ulimits
+            if ulimit.name not in _HARMLESS_ULIMITS
+        ),
+        *filter(None, map(_describe_privileged_mount, mounts)),
     ]
 
 
-def _mount_privilege(mount: ContainerMount) -> str:
-    """Describe a mount of the host's files or devices; empty for any other."""
+def _describe_privileged_mount(mount: ContainerMount) -> str:
+    """Describe a mount that exposes the host's files or devices; return "" for other mounts."""
     if mount.kind not in _UNPRIVILEGED_MOUNTS:
         return f"bind mount {mount.source}"
     options = dict(mount.options)

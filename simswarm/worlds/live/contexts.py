@@ -1,4 +1,4 @@
-"""Find the engine of a Docker context, as the variables that name it: `DOCKER_HOST` and so on."""
+"""Resolve a Docker context to environment variables such as `DOCKER_HOST`."""
 
 from __future__ import annotations
 
@@ -11,19 +11,22 @@ from simswarm.swarm.base.errors import Unavailable
 
 LOCAL_SOCKET = "unix:///var/run/docker.sock"
 DEFAULT_CONTEXT = "default"
-"""As for `docker`, it stands for `DOCKER_HOST`, or else the local socket."""
+"""The context that, as in the docker CLI, uses `DOCKER_HOST` or else the local socket."""
 _VARIABLES = ("DOCKER_HOST", "DOCKER_CERT_PATH", "DOCKER_TLS_VERIFY")
 
 
-def context_variables(context: str) -> dict[str, str]:
-    """Return the variables of a context. docker-py finds no context without `config.json`.
+def get_context_variables(context: str) -> dict[str, str]:
+    """Return the environment variables that select a context's Docker engine.
+
+    The context's files are read directly, because docker-py finds no contexts without a
+    `config.json`.
 
     Raises:
-        Unavailable: there is no such context.
+        Unavailable: The context does not exist.
     """
     if context == DEFAULT_CONTEXT:
-        given = {name: os.environ[name] for name in _VARIABLES if os.environ.get(name)}
-        return {"DOCKER_HOST": LOCAL_SOCKET} | given
+        inherited = {name: os.environ[name] for name in _VARIABLES if os.environ.get(name)}
+        return {"DOCKER_HOST": LOCAL_SOCKET} | inherited
     folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker") / "contexts"
     id = sha256(context.encode()).hexdigest()
     try:
@@ -32,7 +35,7 @@ def context_variables(context: str) -> dict[str, str]:
         variables = {"DOCKER_HOST": endpoint["Host"]}
     except (OSError, ValueError, KeyError):
         raise Unavailable(
-            f"no Docker context '{context}': 'docker context ls' lists them"
+            f"no Docker context '{context}'; run 'docker context ls' to list the available contexts"
         ) from None
     if (certificates := folder / "tls" / id / "docker").is_dir():
         variables["DOCKER_CERT_PATH"] = str(certificates.absolute())

@@ -1,10 +1,10 @@
-"""Messages between a supervisor and a node process: JSON lines on a Unix socket.
+"""The control protocol between a supervisor and a node process: JSON lines on a Unix socket.
 
     supervisor ── Start, Moved, Links, Mark, ClientCall, CancelCall, Stop ──> node process
-    supervisor <── Listening, Booted, Answer, Halted ────────────────── node process
+    supervisor <── Listening, Booted, CallResponse, Halted ────────────────── node process
 
-Not here: the trace, which a node writes to a file so that nothing is lost if it is killed
-(`traces.py`).
+The trace is not part of this protocol. A node writes it to a file, so that no records are lost if
+the node is killed (`traces.py`).
 """
 
 from __future__ import annotations
@@ -32,8 +32,9 @@ class ProcessConfig(Value, frozen=True):
     """The label of all containers of this swarm."""
     node: NodeConfig
     folder: str
-    """The node's own folder, with its disk, trace and log. Paths are relative to the swarm's
-    folder, in which the process works.
+    """The node's directory, which contains its disk, trace and log.
+
+    Paths are relative to the swarm's directory, which is the working directory of the process.
     """
     socket: str
     """Path of the control socket."""
@@ -41,33 +42,33 @@ class ProcessConfig(Value, frozen=True):
     """`docker`, or `none` for containers that exist only in memory."""
     level: str = "normal"
     disk: str = ""
-    """The folder of the node's disk; default: in `folder`."""
+    """The directory of the node's disk; by default a subdirectory of `folder`."""
     endpoint: Endpoint = ("127.0.0.1", 0)
-    """The address at which the node listens; port 0 is any free one."""
+    """The address on which the node listens; port 0 selects a free port."""
     gossip_port: int = 0
-    """On a host, the port for streams of gossip, so that a firewall can tell them apart."""
+    """A separate TCP port for gossip in a host container, so firewall rules can match it."""
 
 
 class Start(Value, frozen=True, tag="start"):
-    """Boot the node; `endpoints` are the addresses of all nodes."""
+    """Command to boot the node; `endpoints` are the addresses of all nodes."""
 
     endpoints: Endpoints
 
 
 class Moved(Value, frozen=True, tag="moved"):
-    """Addresses of new nodes, and of nodes that have moved."""
+    """Command that gives a node the addresses of new peers and of peers that have moved."""
 
     endpoints: Endpoints
 
 
 class Links(Value, frozen=True, tag="links"):
-    """The complete table of faults on the node's outgoing links."""
+    """Command to replace all faults on the node's outgoing links."""
 
     table: LinkTable
 
 
 class Mark(Value, frozen=True, tag="mark"):
-    """Write a line to the trace that confirms that it is complete up to now."""
+    """Command to write a `Watermark`, which confirms that the trace is complete up to now."""
 
 
 class ClientCall(Value, frozen=True, tag="call"):
@@ -85,23 +86,23 @@ class CancelCall(Value, frozen=True, tag="cancel"):
 
 
 class AllowPrivileges(Value, frozen=True, tag="privileges"):
-    """Allow or forbid containers with power over the host (`live/container_settings.py`).
+    """Command to allow or forbid privileged container settings (`container_settings.py`).
 
-    This is an order and not a part of the configuration, so that no file can grant it.
+    This is a command rather than a configuration field, so that no file can grant privileges.
     """
 
     allowed: bool
 
 
 class Stop(Value, frozen=True, tag="stop"):
-    """Stop gracefully."""
+    """Command to stop the node gracefully."""
 
 
-Order = Start | Moved | Links | Mark | ClientCall | CancelCall | AllowPrivileges | Stop
+ControlCommand = Start | Moved | Links | Mark | ClientCall | CancelCall | AllowPrivileges | Stop
 
 
 class Listening(Value, frozen=True, tag="listening"):
-    """The first line of every connection: the process runs, and its node listens at `endpoint`."""
+    """The first message from a node process to its supervisor; it reports the node's address."""
 
     name: str
     pid: int
@@ -110,11 +111,11 @@ class Listening(Value, frozen=True, tag="listening"):
 
 
 class Booted(Value, frozen=True, tag="booted"):
-    """The node has booted."""
+    """Notification that the node has booted."""
 
 
-class Answer(Value, frozen=True, tag="answer"):
-    """An answer to a client's call on this connection."""
+class CallResponse(Value, frozen=True, tag="answer"):
+    """A response to a `ClientCall` that was sent on this connection."""
 
     id: int
     frame: bytes
@@ -122,60 +123,60 @@ class Answer(Value, frozen=True, tag="answer"):
 
 
 class Halted(Value, frozen=True, tag="halted"):
-    """The process is about to end, for this reason."""
+    """Notification that the node process is about to exit, with the reason."""
 
     reason: str
     code: int = 0
     """The exit code, for supervisors that aren't the parent process."""
 
 
-Report = Listening | Booted | Answer | Halted
+Report = Listening | Booted | CallResponse | Halted
 
 _encode = msgspec.json.Encoder().encode
-_orders: msgspec.json.Decoder[Order] = msgspec.json.Decoder(Order)
-_reports: msgspec.json.Decoder[Report] = msgspec.json.Decoder(Report)
-_config = msgspec.json.Decoder(ProcessConfig)
+_command_decoder: msgspec.json.Decoder[ControlCommand] = msgspec.json.Decoder(ControlCommand)
+_report_decoder: msgspec.json.Decoder[Report] = msgspec.json.Decoder(Report)
+_config_decoder = msgspec.json.Decoder(ProcessConfig)
 
 
-def line(message: Order | Report) -> bytes:
-    """Encode a message as a line."""
+def encode_line(message: ControlCommand | Report) -> bytes:
+    """Serialize a message as one line of JSON."""
     return _encode(message) + b"\n"
 
 
-def read_order(text: bytes) -> Order:
+def decode_command(text: bytes) -> ControlCommand:
     """Decode a message from the supervisor.
 
     Raises:
-        RemoteProtocolError: not a message of this version.
+        RemoteProtocolError: The message is malformed or from another version.
     """
-    return _read(_orders, text, "an order")
+    return _decode_message(_command_decoder, text, "a command")
 
 
-def read_report(text: bytes) -> Report:
+def decode_report(text: bytes) -> Report:
     """Decode a message from a node process.
 
     Raises:
-        RemoteProtocolError: not a message of this version.
+        RemoteProtocolError: The message is malformed or from another version.
     """
-    return _read(_reports, text, "a report")
+    return _decode_message(_report_decoder, text, "a report")
 
 
-def write_config(config: ProcessConfig) -> bytes:
+def encode_config(config: ProcessConfig) -> bytes:
     """Encode a process configuration for its file."""
     return _encode(config) + b"\n"
 
 
-def read_config(text: bytes) -> ProcessConfig:
+def decode_config(text: bytes) -> ProcessConfig:
     """Decode a process configuration.
 
     Raises:
-        RemoteProtocolError: not a configuration of this version.
+        RemoteProtocolError: The configuration is malformed or from another version.
     """
-    return _read(_config, text, "a node's configuration")
+    return _decode_message(_config_decoder, text, "a node's configuration")
 
 
-def _read(decoder: msgspec.json.Decoder[T], text: bytes, what: str) -> T:
+def _decode_message(decoder: msgspec.json.Decoder[T], text: bytes, description: str) -> T:
     try:
         return decoder.decode(text)
     except (msgspec.DecodeError, ValueError) as error:
-        raise RemoteProtocolError(f"not {what}: {error}") from None
+        raise RemoteProtocolError(f"can't decode {description}: {error}") from None

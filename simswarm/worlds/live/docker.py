@@ -1,4 +1,4 @@
-"""One node's containers on a real Docker engine.
+"""Run one node's containers on a real Docker engine.
 
 Every container has labels (swarm, node, task, service, slot, image); a node process only lists,
 observes and changes containers with its own swarm and node labels. Images are never pulled:
@@ -10,12 +10,12 @@ Invariants:
         no thread. A cancelled command returns only when its call has ended.
     I2. The event stream is resumed where it broke, so that no exit is missed while the engine
         restarts.
-    I3. No container gets power over the host unless the user has allowed it, whichever request has
-        asked for it (`live/container_settings.py`).
+    I3. No container gets extra privileges on the host unless the user has allowed it, regardless of
+        where the request came from (`container_settings.py`).
 
 Source: Docker Engine API 1.41; moby daemon/cluster/executor/container/controller.go (Start waits
-for health; an unhealthy container is stopped). Not here: queues and deadlines (`live/engine.py`),
-reading logs (`live/logs.py`).
+for health; an unhealthy container is stopped). Queues and deadlines are implemented in `engine.py`,
+and reading logs in `logs.py`.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ from urllib3.exceptions import HTTPError
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
-    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
     ContainerFile,
+    ContainerHealthPending,
     ContainerInfo,
     ContainerUnhealthy,
     CreateContainer,
@@ -60,23 +60,24 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
-from simswarm.worlds.live.docker_arguments import healthcheck, host_options, log_config, mount
+from simswarm.worlds.live.docker_arguments import build_host_options, healthcheck, log_config, mount
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine
-from simswarm.worlds.live.logs import lines_of, read_log
+from simswarm.worlds.live.logs import fetch_log_lines, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
 from simswarm.worlds.live.overlay.engine_networks import ContainerNetworks
 from simswarm.worlds.sim.machine.containers import EngineSink
 
 try:
     from paramiko import SSHException
-except ImportError:  # A host has no client for ssh.
+except ImportError:  # paramiko is not installed in host containers.
     SSHException = ConnectionError
 
 MAX_CALLS = 8
 """Maximum number of concurrent calls of one node to the engine."""
 CALL_TIMEOUT_SECONDS = 100
-"""Timeout of one call; a stop gets its grace period in addition. Shorter than a command's
-deadline.
+"""The timeout of one API call, which is shorter than a command's deadline.
+
+A stop call additionally gets the container's grace period.
 """
 
 SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
@@ -92,31 +93,31 @@ def connect(
     """Connect to the engine of `DOCKER_HOST`, or to the local socket.
 
     Raises:
-        Unavailable: there is no engine, or its first answer takes longer than `first_seconds`.
+        Unavailable: The engine is unreachable, or its first response exceeds `first_seconds`.
     """
     try:
         settings = utils.kwargs_from_env(environment=environment)
-        _probe(utils.parse_host(settings.get("base_url")))
+        _probe_unix_socket(utils.parse_host(settings.get("base_url")))
         with contextlib.closing(
-            _client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)
+            _create_api_client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)
         ) as first:
             version = first.version(api_version=False)["ApiVersion"]
-        return _client(version, CALL_TIMEOUT_SECONDS, settings)
+        return _create_api_client(version, CALL_TIMEOUT_SECONDS, settings)
     except (errors.DockerException, OSError, *_CONNECTION_ERRORS) as error:
         raise Unavailable(f"no Docker engine: {error}") from None
 
 
-def _client(version: str, seconds: float, settings: Mapping[str, Any]) -> Any:
+def _create_api_client(version: str, seconds: float, settings: Mapping[str, Any]) -> Any:
     client = docker.APIClient(version=version, timeout=seconds, **settings)
     client.trust_env = False  # REQUESTS_CA_BUNDLE would replace the engine's own CA.
     return client
 
 
-def _probe(url: str) -> None:
-    """Try to connect to a Unix socket first, because the SDK leaks a socket if nobody listens.
+def _probe_unix_socket(url: str) -> None:
+    """Try to connect to a Unix socket first, because the SDK leaks a socket if that fails.
 
     Raises:
-        OSError: nobody listens there.
+        OSError: The connection failed.
     """
     scheme, _, path = url.partition("://")
     if scheme in ("unix", "http+unix"):
@@ -128,7 +129,7 @@ def _probe(url: str) -> None:
 
 
 def has_image(client: Any, image: str) -> bool:
-    """True if the engine has an image."""
+    """Return True if the image is present in the engine."""
     try:
         client.inspect_image(image)
     except (errors.ImageNotFound, errors.APIError):
@@ -136,16 +137,16 @@ def has_image(client: Any, image: str) -> bool:
     return True
 
 
-def selection(swarm: str, node: str | None = None) -> dict[str, list[str]]:
+def build_label_filter(swarm: str, node: str | None = None) -> dict[str, list[str]]:
     """Return the label filter for a swarm's containers, or for those of one node."""
-    chosen = [f"{SWARM}={swarm}"]
+    labels = [f"{SWARM}={swarm}"]
     if node is not None:
-        chosen.append(f"{NODE}={node}")
-    return {"label": chosen}
+        labels.append(f"{NODE}={node}")
+    return {"label": labels}
 
 
 class DockerEngine(QueuedEngine):
-    """One node's access to a Docker engine."""
+    """Executes one node's container commands on a real Docker engine."""
 
     def __init__(self, client: Any, swarm: str, node: str) -> None:
         super().__init__()
@@ -158,27 +159,31 @@ class DockerEngine(QueuedEngine):
         self._stream: _EventStream | None = None
         self._starting: dict[str, asyncio.Future[Outcome]] = {}
         self._cpus: int = 0
-        self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = _no_networks
+        self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = (
+            _get_empty_container_networks
+        )
 
     @property
     def client(self) -> Any:
-        """The client of Docker's SDK."""
+        """The Docker SDK client."""
         return self._client
 
-    def use_networks(self, networks_of: Callable[[str], Awaitable[ContainerNetworks]]) -> None:
-        """Give new containers networks: `networks_of` returns a task's once they are ready."""
+    def set_networks_callback(
+        self, networks_of: Callable[[str], Awaitable[ContainerNetworks]]
+    ) -> None:
+        """Set the callback that waits for a task's networks to be ready and returns them."""
         self._networks_of = networks_of
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine and start to read its events."""
         await super().open(sink)
-        info = await self._call(self._client.info)
+        info = await self._call_in_thread(self._client.info)
         self._cpus = info["NCPU"]
-        self._stream = _EventStream(self._client, selection(self._swarm, self._node))
+        self._stream = _EventStream(self._client, build_label_filter(self._swarm, self._node))
         self._stream.begin(asyncio.get_running_loop(), self._on_event)
 
     def allow_privileges(self, *, allowed: bool) -> None:
-        """Allow or forbid new containers with power over the host."""
+        """Allow or forbid new containers that have extra privileges on the host."""
         self._allows_privileges = allowed
 
     async def close(self) -> None:
@@ -192,61 +197,64 @@ class DockerEngine(QueuedEngine):
         try:
             match command:
                 case PullImage(image):
-                    return await self._pull(image)
+                    return await self._pull_image(image)
                 case CreateContainer(config):
-                    return await self._create(config)
+                    return await self._create_container(config)
                 case StartContainer(container, task, files):
-                    return await self._start(container, task, files)
+                    return await self._start_container(container, task, files)
                 case StopContainer(container, grace=grace):
-                    return await self._stop(container, grace)
+                    return await self._stop_container(container, grace)
                 case RemoveContainer(container, task):
-                    return await self._remove(container, task)
+                    return await self._remove_container(container, task)
                 case ListContainers():
-                    return await self._list()
+                    return await self._list_containers()
                 case ReadLog():
-                    return await read_log(command, self._fetch_log, self.occurred)
+                    return await read_log(command, self._fetch_log, self.report_event)
                 case CallVolumePlugin() | CallSecretDriver():
                     return Failed(NO_PLUGINS_TEXT)
         except (Unavailable, Unsupported) as error:
             return Failed(error.message)
         except errors.NotFound as error:
-            return Failed(_error_message(error), missing=True)
+            return Failed(_format_engine_error(error), missing=True)
         except errors.APIError as error:
-            return Failed(_error_message(error))
+            return Failed(_format_engine_error(error))
         except (requests.RequestException, errors.DockerException) as error:
-            return Failed(f"the engine can't be reached: {error}", temporary=True)
+            return Failed(f"can't connect to the Docker engine: {error}", temporary=True)
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
-    async def _pull(self, image: str) -> Outcome:
+    async def _pull_image(self, image: str) -> Outcome:
         try:
-            await self._call(self._client.inspect_image, image)
+            await self._call_in_thread(self._client.inspect_image, image)
         except errors.ImageNotFound:
             return Failed(f"No such image: {image}", missing=True)
         return Done()
 
-    async def _create(self, config: ContainerConfig) -> Outcome:
-        asked = privileges(config.options, config.mounts)
-        if asked and not self._allows_privileges:
-            return Failed(f"not allowed without simswarm live run {ALLOW_FLAG}: {', '.join(asked)}")
+    async def _create_container(self, config: ContainerConfig) -> Outcome:
+        requested = privileges(config.options, config.mounts)
+        if requested and not self._allows_privileges:
+            return Failed(
+                f"privileged container settings are not allowed without simswarm live run "
+                f"{ALLOW_FLAG}: {', '.join(requested)}"
+            )
         try:
             mounts = [
                 types.Mount(target, source, type="bind", read_only=True)
                 for source, target in self._files.write(config.task, config.files)
             ]
         except (Unavailable, OSError) as error:
-            return Failed(f"can't provide the secrets: {error}")
+            return Failed(f"can't write the container's secrets and configs: {error}")
         networks = await self._networks_of(config.task)
         host = self._client.create_host_config(
             mounts=[*map(mount, config.mounts), *mounts] or None,
             log_config=log_config(config),
-            **host_options(networks.with_resolver(config.options)),
-            **networks.host_arguments(),
+            **build_host_options(networks.with_node_dns_server(config.options)),
+            **networks.build_host_arguments(),
             mem_limit=config.memory_bytes or None,
             nano_cpus=min(config.nano_cpus, self._cpus * 1_000_000_000) or None,
         )
         try:
-            created = await self._call(
+            created = await self._call_in_thread(
                 self._client.create_container,
                 image=config.image,
                 name=config.name,
@@ -254,7 +262,7 @@ class DockerEngine(QueuedEngine):
                 command=list(config.args) or None,
                 environment=list(config.env) or None,
                 hostname=config.hostname or None,
-                labels={**dict(config.labels), **await self._labels(config)},
+                labels={**dict(config.labels), **await self._build_labels(config)},
                 healthcheck=healthcheck(config.health),
                 user=config.options.user or None,
                 working_dir=config.options.directory or None,
@@ -263,51 +271,55 @@ class DockerEngine(QueuedEngine):
                 stop_signal=config.stop_signal or None,
                 use_config_proxy=False,  # The user's proxy settings may contain a password.
                 host_config=host,
-                **networks.create_arguments(self._client),
+                **networks.build_create_arguments(self._client),
             )
         except errors.ImageNotFound:
             return Failed(f"No such image: {config.image}", missing=True)
         except errors.APIError as error:
             if error.status_code != 409:
                 raise
-            return await self._adopt(config, error)
+            return await self._adopt_existing_container(config, error)
         return Done(container=created["Id"])
 
-    async def _adopt(self, config: ContainerConfig, error: errors.APIError) -> Outcome:
-        """Return the existing container if it belongs to this task; otherwise fail.
+    async def _adopt_existing_container(
+        self, config: ContainerConfig, error: errors.APIError
+    ) -> Outcome:
+        """Resolve a name conflict: reuse the container if it belongs to this task, otherwise fail.
 
-        It does if the node crashed after the creation, before it could record it.
+        Such a container exists if the node crashed after creating it, but before recording that.
         """
-        found = await self._call(self._client.inspect_container, config.name)
-        labels = found["Config"]["Labels"]
-        mine = labels.get(SWARM) == self._swarm and labels.get(NODE) == self._node
-        if mine and labels.get(TASK) == config.task:
-            return Done(container=found["Id"])
-        return Failed(_error_message(error))
+        details = await self._call_in_thread(self._client.inspect_container, config.name)
+        labels = details["Config"]["Labels"]
+        is_own = labels.get(SWARM) == self._swarm and labels.get(NODE) == self._node
+        if is_own and labels.get(TASK) == config.task:
+            return Done(container=details["Id"])
+        return Failed(_format_engine_error(error))
 
-    async def _start(self, container: str, task: str, files: tuple[ContainerFile, ...]) -> Outcome:
-        before = await self._state(container)
+    async def _start_container(
+        self, container: str, task: str, files: tuple[ContainerFile, ...]
+    ) -> Outcome:
+        before = await self._inspect_container_state(container)
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
             return Failed(f"task: non-zero exit ({code})", exit_code=code)
         if before["Status"] == "created":
             try:
-                list(self._files.write(task, files))  # They are mounted only now.
+                list(self._files.write(task, files))  # The files are mounted at start.
             except (Unavailable, OSError) as error:
-                return Failed(f"can't provide the secrets: {error}")
+                return Failed(f"can't write the container's secrets and configs: {error}")
             networks = await self._networks_of(task)
-            await self._call(networks.connect_others, self._client, container)
+            await self._call_in_thread(networks.connect_remaining_networks, self._client, container)
         health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self._starting[container] = health_result
         try:
             try:
-                await self._call(self._client.start, container)
+                await self._call_in_thread(self._client.start, container)
             except errors.APIError as error:
-                return await self._not_started(container, error)
-            state = await self._state(container)
+                return await self._build_start_failure(container, error)
+            state = await self._inspect_container_state(container)
             health = state.get("Health", {}).get("Status", "none")
             if health not in ("none", "healthy"):
-                self.sink.engine_event(ContainerAwaitsHealth(container, task, state["Pid"]))
+                self.sink.on_engine_event(ContainerHealthPending(container, task, state["Pid"]))
                 outcome = await health_result
                 if isinstance(outcome, Failed):
                     return outcome
@@ -315,43 +327,43 @@ class DockerEngine(QueuedEngine):
         finally:
             del self._starting[container]
 
-    async def _state(self, container: str) -> dict[str, Any]:
-        found = await self._call(self._client.inspect_container, container)
-        state: dict[str, Any] = found["State"]
+    async def _inspect_container_state(self, container: str) -> dict[str, Any]:
+        details = await self._call_in_thread(self._client.inspect_container, container)
+        state: dict[str, Any] = details["State"]
         return state
 
-    async def _not_started(self, container: str, error: errors.APIError) -> Outcome:
-        state = await self._state(container)
-        return Failed(_error_message(error), exit_code=state["ExitCode"])
+    async def _build_start_failure(self, container: str, error: errors.APIError) -> Outcome:
+        state = await self._inspect_container_state(container)
+        return Failed(_format_engine_error(error), exit_code=state["ExitCode"])
 
-    async def _stop(self, container: str, grace: Duration) -> Outcome:
+    async def _stop_container(self, container: str, grace: Duration) -> Outcome:
         seconds = -(-grace // SECOND)
-        await self._call(self._client.stop, container, timeout=seconds)
+        await self._call_in_thread(self._client.stop, container, timeout=seconds)
         return Done(container=container)
 
-    async def _remove(self, container: str, task: str) -> Outcome:
+    async def _remove_container(self, container: str, task: str) -> Outcome:
         try:
-            await self._call(self._client.remove_container, container, v=True, force=True)
+            await self._call_in_thread(self._client.remove_container, container, v=True, force=True)
         except errors.APIError as error:
             if error.status_code != 409:  # 409: it is being removed already.
                 raise
         self._files.delete(task)
         return Done(container=container)
 
-    async def _list(self) -> Outcome:
-        chosen = selection(self._swarm, self._node)
-        listed = await self._call(self._client.containers, all=True, filters=chosen)
+    async def _list_containers(self) -> Outcome:
+        filters = build_label_filter(self._swarm, self._node)
+        listed = await self._call_in_thread(self._client.containers, all=True, filters=filters)
         infos = []
         for entry in listed:
             with contextlib.suppress(errors.NotFound):
-                found = await self._call(self._client.inspect_container, entry["Id"])
-                infos.append(_info(found))
+                details = await self._call_in_thread(self._client.inspect_container, entry["Id"])
+                infos.append(_parse_container_info(details))
         return Done(containers=tuple(sorted(infos, key=lambda info: info.container)))
 
     async def _fetch_log(self, command: ReadLog) -> tuple[list[LogLine], bool]:
-        """Return a container's log lines, and whether it had exited before."""
-        state = await self._state(command.container)
-        lines: list[LogLine] = await self._call(lines_of, self._client, command)
+        """Return a container's log lines, and whether it had exited before they were read."""
+        state = await self._inspect_container_state(command.container)
+        lines: list[LogLine] = await self._call_in_thread(fetch_log_lines, self._client, command)
         return lines, state["Status"] in ("exited", "dead")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
@@ -360,35 +372,35 @@ class DockerEngine(QueuedEngine):
         action: str = event["Action"]
         actor = event["Actor"]
         container, labels = actor["ID"], actor["Attributes"]
-        config = _config(labels)
+        config = _config_from_labels(labels)
         if action in _ACTIONS:
             code = int(labels.get("exitCode", 0)) if action == "die" else None
-            self.sink.engine_acted(_ACTIONS[action], config, code)
+            self.sink.record_engine_action(_ACTIONS[action], config, code)
             if code is not None:
                 error = f"task: non-zero exit ({code})"
-                self._finish_start(container, Failed(error, exit_code=code))
-                self.occurred(ContainerDied(container, config.task, code))
+                self._resolve_pending_start(container, Failed(error, exit_code=code))
+                self.report_event(ContainerDied(container, config.task, code))
         elif action == "kill" and labels.get("signal") == "9":
-            self.sink.engine_acted("kill", config, None)
+            self.sink.record_engine_action("kill", config, None)
         elif action == "health_status: healthy":
-            self.sink.engine_health(config, healthy=True)
-            self._finish_start(container, Done(container=container))
+            self.sink.record_health_result(config, healthy=True)
+            self._resolve_pending_start(container, Done(container=container))
         elif action == "health_status: unhealthy":
-            self.sink.engine_health(config, healthy=False)
+            self.sink.record_health_result(config, healthy=False)
             if container in self._starting:
-                self._finish_start(container, Failed("unhealthy container"))
+                self._resolve_pending_start(container, Failed("unhealthy container"))
             else:
-                self.occurred(ContainerUnhealthy(container, config.task))
+                self.report_event(ContainerUnhealthy(container, config.task))
 
-    def _finish_start(self, container: str, outcome: Outcome) -> None:
+    def _resolve_pending_start(self, container: str, outcome: Outcome) -> None:
         health_result = self._starting.get(container)
         if health_result is not None and not health_result.done():
             health_result.set_result(outcome)
 
     # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
-    async def _call(self, call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Run a blocking call in the pool; if cancelled, still wait for its end (I1)."""
+    async def _call_in_thread(self, call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        """Run a blocking call in the thread pool; if cancelled, wait for it to finish (I1)."""
         loop = asyncio.get_running_loop()
         running = loop.run_in_executor(self._pool, lambda: call(*args, **kwargs))
         try:
@@ -400,10 +412,10 @@ class DockerEngine(QueuedEngine):
                 running.exception()
             raise
 
-    async def _labels(self, config: ContainerConfig) -> dict[str, str]:
+    async def _build_labels(self, config: ContainerConfig) -> dict[str, str]:
         test = config.health.test if config.health else ()
         if not test:
-            image = await self._call(self._client.inspect_image, config.image)
+            image = await self._call_in_thread(self._client.inspect_image, config.image)
             test = tuple((image["Config"].get("Healthcheck") or {}).get("Test") or ())
         return {
             SWARM: self._swarm,
@@ -430,9 +442,9 @@ class _EventStream:
         self, loop: asyncio.AbstractEventLoop, handler: Callable[[dict[str, Any]], None]
     ) -> None:
         """Open the stream, then read it in the background."""
-        self._open = self._connect()
+        self._open = self._open_event_stream()
         reader = threading.Thread(
-            target=self._read, args=(loop, handler), name="docker-events", daemon=True
+            target=self._read_events, args=(loop, handler), name="docker-events", daemon=True
         )
         reader.start()
 
@@ -443,16 +455,16 @@ class _EventStream:
             with contextlib.suppress(Exception):  # The stream may be closing by itself.
                 self._open.close()
 
-    def _connect(self) -> Any:
+    def _open_event_stream(self) -> Any:
         return self._client.events(decode=True, since=self._since, filters=self._filters)
 
-    def _read(
+    def _read_events(
         self, loop: asyncio.AbstractEventLoop, handler: Callable[[dict[str, Any]], None]
     ) -> None:
         while not self._ended.is_set():
             try:
                 if self._open is None:
-                    self._open = self._connect()
+                    self._open = self._open_event_stream()
                 for event in self._open:
                     stamp = event["timeNano"] + 1
                     self._since = f"{stamp // SECOND}.{stamp % SECOND:09d}"
@@ -474,23 +486,25 @@ class _EventStream:
                 response.close()
 
 
-async def _no_networks(task: str) -> ContainerNetworks:
+async def _get_empty_container_networks(task: str) -> ContainerNetworks:
     return ContainerNetworks()
 
 
 @contextlib.contextmanager
-def engine_errors() -> Iterator[None]:
-    """Raise `Unavailable` for the errors of Docker's SDK."""
+def translate_engine_errors() -> Iterator[None]:
+    """Convert exceptions from the Docker SDK to `Unavailable`."""
     try:
         yield
     except errors.APIError as error:
-        raise Unavailable(f"the engine refuses: {_error_message(error)}") from None
+        raise Unavailable(
+            f"the Docker engine refused the request: {_format_engine_error(error)}"
+        ) from None
     except (errors.DockerException, *_CONNECTION_ERRORS) as error:
-        raise Unavailable(f"the engine can't be reached: {error}") from None
+        raise Unavailable(f"can't connect to the Docker engine: {error}") from None
 
 
-def _config(labels: Mapping[str, str]) -> ContainerConfig:
-    """Return what a container's labels say about its configuration."""
+def _config_from_labels(labels: Mapping[str, str]) -> ContainerConfig:
+    """Reconstruct a partial container configuration from the container's labels."""
     slot = labels.get(SLOT)
     return ContainerConfig(
         name="",
@@ -502,18 +516,18 @@ def _config(labels: Mapping[str, str]) -> ContainerConfig:
     )
 
 
-def _info(found: dict[str, Any]) -> ContainerInfo:
-    state = found["State"]
+def _parse_container_info(details: dict[str, Any]) -> ContainerInfo:
+    state = details["State"]
     health = state.get("Health", {}).get("Status", "none")
     never_ran = state["Status"] == "created"
     return ContainerInfo(
-        container=found["Id"],
-        task=found["Config"]["Labels"].get(TASK, ""),
+        container=details["Id"],
+        task=details["Config"]["Labels"].get(TASK, ""),
         running=state["Running"],
         exit_code=None if state["Running"] or never_ran else state["ExitCode"],
         healthy=None if health == "none" else health == "healthy",
     )
 
 
-def _error_message(error: errors.APIError) -> str:
+def _format_engine_error(error: errors.APIError) -> str:
     return str(error.explanation or error)

@@ -14,8 +14,8 @@ from simswarm.swarm.base.engine import (
 )
 
 
-def host_options(options: ContainerOptions) -> dict[str, Any]:
-    """Return the engine's arguments for a container's options."""
+def build_host_options(options: ContainerOptions) -> dict[str, Any]:
+    """Convert a container's options to keyword arguments of `create_host_config`."""
     hosts = [line.split() for line in options.hosts]
     return {
         "extra_hosts": [f"{name}:{words[0]}" for words in hosts for name in words[1:]] or None,
@@ -26,8 +26,10 @@ def host_options(options: ContainerOptions) -> dict[str, Any]:
         "init": options.init,
         "read_only": options.read_only or None,
         "group_add": list(options.groups) or None,
-        "cap_add": [one.removeprefix("CAP_") for one in options.capabilities_add] or None,
-        "cap_drop": [one.removeprefix("CAP_") for one in options.capabilities_drop] or None,
+        "cap_add": [capability.removeprefix("CAP_") for capability in options.capabilities_add]
+        or None,
+        "cap_drop": [capability.removeprefix("CAP_") for capability in options.capabilities_drop]
+        or None,
         "pids_limit": options.pids or None,
         "ulimits": [
             types.Ulimit(name=ulimit.name, soft=ulimit.soft, hard=ulimit.hard)
@@ -37,45 +39,50 @@ def host_options(options: ContainerOptions) -> dict[str, Any]:
     }
 
 
-def mount(wanted: ContainerMount) -> dict[str, Any]:
-    """Return the engine's argument for a mount."""
-    options = dict(wanted.options)
+def mount(spec: ContainerMount) -> dict[str, Any]:
+    """Convert a mount to its Engine API representation."""
+    options = dict(spec.options)
 
-    def below(prefix: str) -> dict[str, str]:
-        given = options.items()
-        return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
+    def options_with_prefix(prefix: str) -> dict[str, str]:
+        return {
+            key.removeprefix(prefix): value
+            for key, value in options.items()
+            if key.startswith(prefix)
+        }
 
-    return _without_empty(
-        Type=wanted.kind,
-        Source=wanted.source,
-        Target=wanted.target,
-        ReadOnly=wanted.read_only,
-        BindOptions=_without_empty(
+    return _drop_empty_values(
+        Type=spec.kind,
+        Source=spec.source,
+        Target=spec.target,
+        ReadOnly=spec.read_only,
+        BindOptions=_drop_empty_values(
             Propagation=options.get("bind.propagation"), NonRecursive="bind.nonrecursive" in options
         ),
-        VolumeOptions=_without_empty(
+        VolumeOptions=_drop_empty_values(
             NoCopy="volume.nocopy" in options,
-            Labels=below("labels."),
+            Labels=options_with_prefix("labels."),
             Subpath=options.get("volume.subpath"),
-            DriverConfig=_without_empty(Name=options.get("driver"), Options=below("driver_opts.")),
+            DriverConfig=_drop_empty_values(
+                Name=options.get("driver"), Options=options_with_prefix("driver_opts.")
+            ),
         ),
-        TmpfsOptions=_without_empty(
+        TmpfsOptions=_drop_empty_values(
             SizeBytes=int(options.get("tmpfs.size", 0)), Mode=int(options.get("tmpfs.mode", 0))
         ),
     )
 
 
 def log_config(config: ContainerConfig) -> dict[str, Any]:
-    """Return the engine's argument for a container's log; an empty driver is its default one."""
+    """Return a container's log configuration; an empty driver selects the engine's default."""
     return {"type": config.log_driver, "config": dict(config.options.log_options)}
 
 
-def _without_empty(**fields: Any) -> dict[str, Any]:
+def _drop_empty_values(**fields: Any) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}
 
 
 def healthcheck(health: HealthCheck | None) -> Any:
-    """Return the engine's argument for a health check; None leaves that of the image."""
+    """Convert a health check for the Docker SDK; None keeps the image's own health check."""
     if health is None:
         return None
     check = types.Healthcheck(
@@ -85,7 +92,7 @@ def healthcheck(health: HealthCheck | None) -> Any:
         retries=health.retries,
         start_period=health.start_period,
     )
-    # The Python package doesn't support it; engines before version 25 ignore it.
+    # The Docker SDK doesn't support `StartInterval`; engines before version 25 ignore it.
     if health.start_interval:
         check["StartInterval"] = health.start_interval
     return check

@@ -1,4 +1,4 @@
-"""Run one live node on asyncio: perform its effects and give it inputs.
+"""Run one live node on asyncio: deliver its inputs and execute its effects.
 
     socket, file, engine, clock, client ──> input ──> Node.step(input, now) ──> effects
                                                                                    │ performed here
@@ -9,12 +9,12 @@ containers.
 
 Invariants:
     I1. One step runs at a time; effects are performed after it.
-    I2. A message with `after` leaves when that write is durable; a crash drops it.
-    I3. A failed write ends the node: the node is told, and then stopped whatever it answers.
+    I2. A message with `after` is sent once that write is durable; a crash drops it.
+    I3. A failed write is fatal: the node is notified, and then stopped regardless of its response.
     I4. After `crash` or `Halt`, no input reaches the node and no effect is performed.
     I5. A step that takes longer than `SLOW_STEP` is recorded as `live.slow_step`.
 
-Not here: the surrounding process (`live/node_process.py`).
+The enclosing process is implemented in `node_process.py`.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ from simswarm.swarm.base.effects import (
     Write,
     Written,
 )
-from simswarm.swarm.base.engine import ContainerConfig, EngineOccurrence, Outcome
+from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, Outcome
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Now
 from simswarm.swarm.model.config import NodeConfig
@@ -76,20 +76,20 @@ INPUTS_PER_TURN = 64
 
 
 class DriverSink(Protocol):
-    """Receives the driver's reports: the surrounding process."""
+    """Callbacks through which the driver reports to the enclosing node process."""
 
     def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
         """Write a trace record; `at` is on the monotonic clock."""
 
-    def replied(self, call: int, frame: bytes, last: bool) -> None:
-        """Return an answer to a client's call."""
+    def on_reply(self, call: int, frame: bytes, last: bool) -> None:
+        """Deliver a response to a client's call."""
 
-    def halted(self, reason: str) -> None:
-        """Called when the node has stopped itself; the driver is unusable then."""
+    def on_halted(self, reason: str) -> None:
+        """Handle a node that has stopped itself; its driver cannot be used afterwards."""
 
 
 class Environment(NamedTuple):
-    """The environment of a node."""
+    """The clock, RNG, container engine, directory and network settings of a live node."""
 
     clock: Clock
     entropy: Entropy
@@ -102,11 +102,11 @@ class Environment(NamedTuple):
     every_message: bool = False
     """Record every message in the trace."""
     gossip_port: int = 0
-    """On a host, the port for streams of gossip."""
+    """The TCP port for gossip if the node runs in a host container; otherwise 0."""
 
 
 class Driver:
-    """Gives one node its inputs and performs its effects."""
+    """Delivers inputs to one node and executes its effects."""
 
     def __init__(
         self, config: NodeConfig, environment: Environment, sink: DriverSink, boot: Boot
@@ -117,46 +117,48 @@ class Driver:
         self._sink = sink
         self._boot = boot
         self._inbox: deque[Input] = deque()
-        self._pumping = False
+        self._is_processing_inbox = False
         self._timers = Timers(environment.clock, self._on_timer)
         self._fired: set[TimerKey] = set()
         self._barrier = WriteBarrier()
         self._calls = 0
         self._commands: dict[int, str] = {}
-        """Engine commands under way, each with its owner."""
+        """The owner of each engine command in progress, keyed by command ID."""
         self.dead = False
-        self.on_steps: Callable[[], None] = lambda: None
-        """Called after each series of steps."""
-        self.disk = LiveDisk(environment.folder, self._on_written, waited=self.waited)
+        self.on_node_stepped: Callable[[], None] = lambda: None
+        """A callback that is invoked after each batch of steps."""
+        self.disk = LiveDisk(
+            environment.folder, self._on_disk_write_completed, on_wait=self.record_resource_wait
+        )
         entropy = environment.entropy.fork("transport")
         self.transport = Transport(
             config.address, self, entropy, environment.key, environment.gossip_port
         )
-        self._https_client = HTTPSClient(self.transport.tls, self._feed)
+        self._https_client = HTTPSClient(self.transport.tls, self._enqueue_input)
 
-    # ── life ─────────────────────────────────────────────────────────────────────────────────
+    # ── lifecycle ────────────────────────────────────────────────────────────────────────────
 
     async def open(self) -> Endpoint:
-        """Listen and connect to the engine; returns the address for peers."""
+        """Start listening, connect to the engine, and return the address that peers use."""
         endpoint = await self.transport.open(self._environment.host, self._environment.port)
         await self._environment.engine.open(self)
         return endpoint
 
     def boot(self, entropy: Entropy) -> None:
         """Boot the node from its disk."""
-        assert self.node is None, "a driver boots its node once"
+        assert self.node is None, "the node has already been booted"
         contents = self.disk.load()
         now = self._environment.clock.now()
         self.node, effects = self._boot(self.config, contents, entropy, now)
-        self._perform(effects, now)
-        self._pump_soon()
+        self._perform_effects(effects, now)
+        self._schedule_inbox_processing()
 
     def shut_down(self) -> None:
-        """Ask the node to stop gracefully; it ends with `Halt`."""
-        self._feed(Shutdown())
+        """Ask the node to stop gracefully; the node emits a `Halt` effect when it has finished."""
+        self._enqueue_input(Shutdown())
 
     def crash(self) -> None:
-        """Stop at once, as with SIGKILL: flush nothing, and tell nobody."""
+        """Stop immediately, as with SIGKILL, without flushing data or notifying peers."""
         self.dead = True
         self.node = None
         self._inbox.clear()
@@ -173,63 +175,68 @@ class Driver:
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def call(self, frame: bytes, identity: Identity) -> int:
-        """Give the node a client's request; the sink gets the answers with the returned id."""
+        """Submit a client's request; return the call ID under which the sink receives responses."""
         self._calls += 1
-        self._feed(Call(self._calls, identity, frame))
+        self._enqueue_input(Call(self._calls, identity, frame))
         return self._calls
 
     def cancel_call(self, id: int) -> None:
         """Cancel a client's call."""
-        self._feed(CallCancelled(id))
+        self._enqueue_input(CallCancelled(id))
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
-    def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
-        """Deliver a frame with the identity that the certificates prove."""
+    def on_frame_received(
+        self, source: Address, channel: Channel, frame: bytes, chain: bytes
+    ) -> None:
+        """Deliver a frame to the node, with the sender's identity derived from its certificates."""
         self._trace_message("net.delivered", source, self.config.address, frame, "")
         identity = identify(
             source, chain, self.transport.tls.trust, self._environment.clock.now().wall
         )
-        self._feed(Deliver(source, identity, frame))
+        self._enqueue_input(Deliver(source, identity, frame))
 
-    def lost(self, target: Address, channel: Channel) -> None:
-        self._feed(PeerLost(target, channel))
+    def on_stream_lost(self, target: Address, channel: Channel) -> None:
+        self._enqueue_input(PeerLost(target, channel))
 
-    def dropped(self, target: Address, frame: bytes, why: str) -> None:
-        """Record that a frame was lost."""
-        self._trace_message("net.dropped", self.config.address, target, frame, why)
+    def on_frame_dropped(self, target: Address, frame: bytes, reason: str) -> None:
+        """Record in the trace that an outgoing frame was dropped."""
+        self._trace_message("net.dropped", self.config.address, target, frame, reason)
 
     def _trace_message(
-        self, kind: str, source: Address, target: Address, frame: bytes, why: str
+        self, kind: str, source: Address, target: Address, frame: bytes, reason: str
     ) -> None:
         if self._environment.every_message:
             message, summary = describe_frame(frame)
             route = {"source": source, "target": target, "message": message}
-            self.observe(kind, **route, size=len(frame), why=why, id=None, summary=summary)
+            self.observe(kind, **route, size=len(frame), why=reason, id=None, summary=summary)
 
-    def engine_result(self, id: int, outcome: Outcome) -> None:
-        self._feed(EngineResult(id, outcome, self._commands.pop(id, "")))
+    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+        """Deliver the outcome of a container engine command to the node."""
+        self._enqueue_input(EngineResult(id, outcome, self._commands.pop(id, "")))
 
-    def engine_event(self, occurrence: EngineOccurrence) -> None:
-        self._feed(EngineEvent(occurrence))
+    def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
+        self._enqueue_input(EngineEvent(occurrence))
 
-    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
-        """Record an action of the engine."""
+    def record_engine_action(
+        self, action: str, config: ContainerConfig, exit_code: int | None
+    ) -> None:
+        """Record a container lifecycle action, such as a start or an exit, in the trace."""
         fields: dict[str, Field] = {"action": action, "exit_code": exit_code}
         if action == "start":
             fields |= {"healthy": False if config.is_checked else None, "listening": False}
         self.observe("engine.container", **dict(config.trace_fields), **fields)
 
-    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+    def record_health_result(self, config: ContainerConfig, *, healthy: bool) -> None:
         """Record the result of a health check."""
         self.observe("engine.health", **dict(config.trace_fields), healthy=healthy)
 
-    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
-        """Record that a container of the simulated engine begins or ceases to listen."""
+    def record_listening_state(self, config: ContainerConfig, *, listening: bool) -> None:
+        """Record that a container of the simulated engine starts or stops listening."""
         self.observe("engine.listen", **dict(config.trace_fields), listening=listening)
 
     def wall(self, t: Instant) -> Instant:
-        """Return the time of the wall clock at a time of the monotonic clock."""
+        """Convert a monotonic timestamp to wall-clock time."""
         now = self._environment.clock.now()
         return now.wall - (now.mono - t)
 
@@ -238,27 +245,27 @@ class Driver:
         if not self.dead:
             self._sink.record(self._environment.clock.now().mono, kind, tuple(fields.items()))
 
-    def waited(self, what: str, seconds: float) -> None:
-        """Record that this machine kept the node waiting."""
-        self.observe("live.waited", what=what, duration=seconds)
+    def record_resource_wait(self, resource: str, seconds: float) -> None:
+        """Record that the node had to wait for a system resource, such as the disk."""
+        self.observe("live.waited", what=resource, duration=seconds)
 
-    def _on_written(self, write: Write, error: str | None) -> None:
-        self._feed(Written(write.token, error, write.owner))
+    def _on_disk_write_completed(self, write: Write, error: str | None) -> None:
+        self._enqueue_input(Written(write.token, error, write.owner))
 
     # ── the loop ─────────────────────────────────────────────────────────────────────────────
 
-    def _feed(self, input: Input) -> None:
+    def _enqueue_input(self, input: Input) -> None:
         if self.dead:
             return
         self._inbox.append(input)
-        self._pump_soon()
+        self._schedule_inbox_processing()
 
-    def _pump_soon(self) -> None:
-        if not self._pumping and self.node is not None and self._inbox:
-            self._pumping = True
-            asyncio.get_running_loop().call_soon(self._pump)
+    def _schedule_inbox_processing(self) -> None:
+        if not self._is_processing_inbox and self.node is not None and self._inbox:
+            self._is_processing_inbox = True
+            asyncio.get_running_loop().call_soon(self._process_inbox)
 
-    def _pump(self) -> None:
+    def _process_inbox(self) -> None:
         for _ in range(INPUTS_PER_TURN):
             if not self._inbox or self.node is None:
                 break
@@ -269,31 +276,31 @@ class Driver:
                 self._fired.discard(input.key)
             elif isinstance(input, Written):
                 for effect in self._barrier.release(input.token, failed=input.error is not None):
-                    self._send(effect)
-            self._step(self.node, input)
-        self._pumping = False
-        self.on_steps()
-        self._pump_soon()
+                    self._send_frame_or_reply(effect)
+            self._step_node(self.node, input)
+        self._is_processing_inbox = False
+        self.on_node_stepped()
+        self._schedule_inbox_processing()
 
-    def _step(self, node: SteppedNode, input: Input) -> None:
+    def _step_node(self, node: SteppedNode, input: Input) -> None:
         now = self._environment.clock.now()
         effects = node.step(input, now)
         took = self._environment.clock.now().mono - now.mono
-        self._perform(effects, now)
+        self._perform_effects(effects, now)
         if took > SLOW_STEP:
             name = type(input).__name__
             self.observe("live.slow_step", input=name, duration=took / SECOND)
         if isinstance(input, Written) and input.error is not None and not self.dead:
-            self._halt(f"write failed: {input.error}")
+            self._halt_node(f"write failed: {input.error}")
 
-    def _perform(self, effects: list[Effect], now: Now) -> None:
-        """Perform a step's effects in order, but a `Halt` among them last."""
+    def _perform_effects(self, effects: list[Effect], now: Now) -> None:
+        """Execute a step's effects in order, except that `Halt` is deferred to the end."""
         reason: str | None = None
         for effect in effects:
             match effect:
                 case Send() | Reply():
-                    if not self._barrier.holds(effect):
-                        self._send(effect)
+                    if not self._barrier.hold_if_blocked(effect):
+                        self._send_frame_or_reply(effect)
                 case SetTimer(key, at):
                     self._fired.discard(key)
                     self._timers.set(key, at)
@@ -301,7 +308,7 @@ class Driver:
                     self._fired.discard(key)
                     self._timers.cancel(key)
                 case Write(token=token):
-                    self._barrier.writing(token)
+                    self._barrier.on_write_started(token)
                     self.disk.write(effect)
                 case Observe(kind, fields):
                     self._sink.record(now.mono, kind, fields)
@@ -309,7 +316,7 @@ class Driver:
                     self._commands[id] = owner
                     self._environment.engine.submit(id, command)
                 case CancelEngine(id):
-                    self._cancel_engine(id)
+                    self._cancel_engine_command(id)
                 case Post():
                     self._https_client.post(effect)
                 case UseCredentials(chain, key, trust):
@@ -319,17 +326,17 @@ class Driver:
                 case _:
                     assert_never(effect)
         if reason is not None:
-            self._halt(reason)
+            self._halt_node(reason)
 
-    def _halt(self, reason: str) -> None:
+    def _halt_node(self, reason: str) -> None:
         self.crash()
-        self._sink.halted(reason)
+        self._sink.on_halted(reason)
 
     # ── effects ──────────────────────────────────────────────────────────────────────────────
 
-    def _send(self, effect: Send | Reply) -> None:
+    def _send_frame_or_reply(self, effect: Send | Reply) -> None:
         if isinstance(effect, Reply):
-            self._sink.replied(effect.call, effect.frame, effect.last)
+            self._sink.on_reply(effect.call, effect.frame, effect.last)
             return
         self._trace_message("net.sent", self.config.address, effect.target, effect.frame, "")
         if effect.channel is Channel.DATAGRAM:
@@ -339,10 +346,10 @@ class Driver:
 
     def _on_timer(self, key: TimerKey) -> None:
         self._fired.add(key)
-        self._feed(TimerFired(key))
+        self._enqueue_input(TimerFired(key))
 
-    def _cancel_engine(self, id: int) -> None:
-        """Cancel a command, and remove its result from the inbox if it is there already."""
+    def _cancel_engine_command(self, id: int) -> None:
+        """Cancel an engine command, and discard its result if that is already in the inbox."""
         self._commands.pop(id, None)
         self._environment.engine.cancel(id)
         for input in self._inbox:

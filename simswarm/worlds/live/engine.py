@@ -6,15 +6,15 @@
 Invariants:
     I1. Commands for one task run one after another in the given order. Tasks don't wait for each
         other here (the engine limits its concurrent calls).
-    I2. Every command has one outcome: its own, or `Failed(temporary)` at its deadline. A cancelled
-        command has none.
+    I2. Every command has one outcome: its result, or `Failed(temporary)` at its deadline. A
+        cancelled command has none.
     I3. A cancelled command that has reached the engine may still take effect; the next command of
         the task starts only after it has ended.
     I4. Events of a container that is being started are reported after the outcome of the start.
     I5. Each reader of a log has its own queue, and following a log has no deadline. Requests to
         plugins are queued by volume or secret.
 
-Not here: Docker (`live/docker.py`), an engine without real containers (`simulated_engine.py`).
+The Docker engine is implemented in `docker.py`, and an in-memory engine in `simulated_engine.py`.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from typing import NamedTuple, Protocol
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
-    ContainerPrinted,
+    ContainerEventPayload,
+    ContainerLogBatch,
     CreateContainer,
     EngineCommand,
-    EngineOccurrence,
     Failed,
     HealthCheck,
     ListContainers,
@@ -45,7 +45,7 @@ from simswarm.worlds.live.background import spawn
 from simswarm.worlds.sim.machine.containers import EngineSink
 
 DEADLINE: Duration = 2 * MINUTE
-"""For a command that only talks to the engine; expected waiting times are added."""
+"""The base timeout of an engine command; grace periods and health check times are added."""
 PULL_DEADLINE: Duration = 30 * MINUTE
 NO_PLUGINS_TEXT = "simswarm can't use volume plugins or secret drivers of a real engine yet"
 
@@ -57,48 +57,48 @@ class Engine(Protocol):
         """Connect to the engine, and pass results and events to the node's driver from now on."""
 
     def allow_privileges(self, *, allowed: bool) -> None:
-        """Allow or forbid new containers with power over the host; at first they are forbidden."""
+        """Allow or forbid new containers with extra privileges on the host (default: forbid)."""
 
     def submit(self, id: int, command: EngineCommand) -> None:
-        """Perform a command after the others of its task."""
+        """Queue a command, to run after the earlier commands for the same task."""
 
     def cancel(self, id: int) -> None:
-        """Cancel a command; ignored if the command has ended."""
+        """Cancel a command; do nothing if it has already completed."""
 
     async def close(self) -> None:
         """Cancel all commands and disconnect from the engine."""
 
 
-class _Running(NamedTuple):
+class _RunningCommand(NamedTuple):
     id: int
     command: EngineCommand
     work: asyncio.Task[Outcome]
 
 
 class QueuedEngine:
-    """Queues the commands of one node by task. A subclass performs them."""
+    """Base class that queues a node's engine commands per task; subclasses implement `run`."""
 
     sink: EngineSink
 
     def __init__(self) -> None:
         self._queues: dict[str, deque[tuple[int, EngineCommand]]] = {}
-        self._running: dict[str, _Running] = {}
+        self._running: dict[str, _RunningCommand] = {}
         self._workers: dict[str, asyncio.Task[None]] = {}
-        self._held: dict[str, list[EngineOccurrence]] = {}
+        self._deferred_events: dict[str, list[ContainerEventPayload]] = {}
         self._health: dict[str, HealthCheck] = {}
 
     async def open(self, sink: EngineSink) -> None:
         self.sink = sink
 
     async def run(self, command: EngineCommand) -> Outcome:
-        """Perform one command. If cancelled, return only when its call has ended."""
+        """Execute one command. If cancelled, return only after its API call has finished."""
         raise NotImplementedError
 
     def submit(self, id: int, command: EngineCommand) -> None:
-        task = _task_of(command)
+        task = _get_queue_key(command)
         self._queues.setdefault(task, deque()).append((id, command))
         if task not in self._workers:
-            self._workers[task] = spawn(self._work(task))
+            self._workers[task] = spawn(self._run_task_queue(task))
 
     def cancel(self, id: int) -> None:
         for task, queue in self._queues.items():
@@ -111,43 +111,43 @@ class QueuedEngine:
                 running.work.cancel()
                 return
 
-    def occurred(self, occurrence: EngineOccurrence) -> None:
-        """Report an event; if the container is being started, only after the start's outcome."""
+    def report_event(self, occurrence: ContainerEventPayload) -> None:
+        """Report a container event; defer it until any start command in progress has completed."""
         running = self._running.get(occurrence.task)
         starting = running is not None and isinstance(running.command, StartContainer)
-        if starting and not isinstance(occurrence, ContainerPrinted):
-            self._held.setdefault(occurrence.task, []).append(occurrence)
+        if starting and not isinstance(occurrence, ContainerLogBatch):
+            self._deferred_events.setdefault(occurrence.task, []).append(occurrence)
         else:
-            self.sink.engine_event(occurrence)
+            self.sink.on_engine_event(occurrence)
 
-    async def _work(self, task: str) -> None:
+    async def _run_task_queue(self, task: str) -> None:
         queue = self._queues[task]
         try:
             while queue:
                 id, command = queue.popleft()
-                work = spawn(self._within_deadline(command))
-                self._running[task] = _Running(id, command, work)
+                work = spawn(self._run_with_deadline(command))
+                self._running[task] = _RunningCommand(id, command, work)
                 await asyncio.wait([work])
                 del self._running[task]
                 if not work.cancelled() and work.exception() is None:
-                    self.sink.engine_result(id, work.result())
-                for occurrence in self._held.pop(task, []):
-                    self.sink.engine_event(occurrence)
+                    self.sink.on_engine_result(id, work.result())
+                for occurrence in self._deferred_events.pop(task, []):
+                    self.sink.on_engine_event(occurrence)
         finally:
             del self._queues[task], self._workers[task]
 
-    async def _within_deadline(self, command: EngineCommand) -> Outcome:
-        limit = self._deadline(command)
+    async def _run_with_deadline(self, command: EngineCommand) -> Outcome:
+        limit = self._compute_timeout(command)
         try:
             async with asyncio.timeout(None if limit is None else limit / SECOND):
                 return await self.run(command)
         except TimeoutError:
             assert limit is not None
             return Failed(
-                f"the engine did not answer within {format_duration(limit)}", temporary=True
+                f"the engine did not respond within {format_duration(limit)}", temporary=True
             )
 
-    def _deadline(self, command: EngineCommand) -> Duration | None:
+    def _compute_timeout(self, command: EngineCommand) -> Duration | None:
         match command:
             case PullImage():
                 return PULL_DEADLINE
@@ -156,7 +156,7 @@ class QueuedEngine:
                     self._health[config.task] = config.health
                 return DEADLINE
             case StartContainer(task=task):
-                return DEADLINE + _health_check_limit(self._health.get(task))
+                return DEADLINE + _max_time_until_unhealthy(self._health.get(task))
             case StopContainer(grace=grace):
                 return DEADLINE + grace
             case RemoveContainer(task=task):
@@ -175,18 +175,18 @@ class QueuedEngine:
         await asyncio.gather(*self._workers.values(), return_exceptions=True)
 
 
-def _health_check_limit(health: HealthCheck | None) -> Duration:
+def _max_time_until_unhealthy(health: HealthCheck | None) -> Duration:
     """Return the longest time until a health check can report a container as unhealthy.
 
     Uses Docker's defaults for values that are not set: interval and timeout 30 s, 3 retries.
     """
     if health is None:
         return 0
-    once = (health.interval or 30 * SECOND) + (health.timeout or 30 * SECOND)
-    return health.start_period + health.start_interval + (health.retries or 3) * once
+    per_attempt = (health.interval or 30 * SECOND) + (health.timeout or 30 * SECOND)
+    return health.start_period + health.start_interval + (health.retries or 3) * per_attempt
 
 
-def _task_of(command: EngineCommand) -> str:
+def _get_queue_key(command: EngineCommand) -> str:
     match command:
         case CreateContainer(config):
             return config.task

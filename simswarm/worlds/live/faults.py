@@ -1,12 +1,13 @@
-"""Faults on the links of a running node, which its transport applies.
+"""Compute the delay, loss and duplication that link faults cause in a live node's transport.
 
-Every node applies the rules of its own outgoing links, so a two-way fault needs a rule on both
-nodes, a one-way fault on one. The supervisor always sends the complete table.
+Every node applies the rules for its own outgoing links, so a two-way fault needs a rule on both
+nodes, and a one-way fault only on the sender. The supervisor always sends the complete table.
 
-Theory: a stream is TCP, so a loss appears as a delay (a lost segment is sent again after a timeout
-that doubles) and a cut link as silence. Only datagrams are really lost, duplicated and reordered.
+Theory: streams use TCP, so packet loss appears as delay (a lost segment is retransmitted with
+exponential backoff), and a cut link as silence. Only datagrams are really lost, duplicated and
+reordered.
 
-Not here: the choice of faults (`live/supervisor/`), their effect (`live/transport.py`).
+Faults are chosen in `live/supervisor/` and applied in `transport.py`.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
 
 LinkTable = tuple[tuple[Address, LinkFault], ...]
-"""The faults of one node's outgoing links, sorted by target; a loss of a million cuts a link."""
+"""The faults on a node's outgoing links, sorted by target; 1,000,000 ppm loss cuts a link."""
 HEALTHY = LinkFault()
 
 
-def stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
+def sample_stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     """Return the additional delay of a frame on a stream."""
-    delay = datagram_delay(fault, size, entropy)
+    delay = sample_datagram_delay(fault, size, entropy)
     resend = RTO
     while entropy.integer(1, MILLION) <= fault.loss:
         delay += resend
@@ -33,7 +34,7 @@ def stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     return delay
 
 
-def datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
+def sample_datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     """Return the delay from latency, jitter (uniform, ±) and bandwidth."""
     delay = fault.latency
     if fault.jitter:
@@ -43,7 +44,7 @@ def datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     return max(delay, 0)
 
 
-def datagram_copies(fault: LinkFault, entropy: Entropy) -> int:
+def draw_datagram_copies(fault: LinkFault, entropy: Entropy) -> int:
     """Return how many copies of a datagram arrive: none, one or two."""
     if entropy.integer(1, MILLION) <= fault.loss:
         return 0

@@ -1,11 +1,11 @@
-"""Send HTTPS requests to servers outside the swarm, with certificates on both sides.
+"""Send HTTPS requests with mutual TLS to servers outside the swarm, such as an external CA.
 
     Post ──> a new connection with the newest certificate ──> Posted, before the timeout
 
-It uses HTTP/1.0, where the end of the connection marks the end of the answer.
+The client uses HTTP/1.0, where closing the connection marks the end of the response.
 
 Source: RFC 1945; swarmkit ca/external.go (makeExternalSignRequest).
-Not here: the requests (`pki/cfssl.py`); simulated servers (`sim/external_cas.py`).
+The requests are built in `pki/cfssl.py`; simulated servers are in `sim/external_cas.py`.
 """
 
 from __future__ import annotations
@@ -21,52 +21,52 @@ from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.tls import TLSContexts
 
 HEAD_BYTES = 16 << 10
-"""Maximum size of an answer's head."""
+"""The maximum size of a response's status line and headers."""
 
 
 class HTTPSClient:
-    """The open requests of one node."""
+    """Sends one node's HTTPS requests in background tasks."""
 
-    def __init__(self, tls: TLSContexts, answered: Callable[[Posted], None]) -> None:
+    def __init__(self, tls: TLSContexts, on_response: Callable[[Posted], None]) -> None:
         self._tls = tls
-        self._answered = answered
-        self._asking: set[asyncio.Task[None]] = set()
+        self._on_response = on_response
+        self._in_flight: set[asyncio.Task[None]] = set()
 
     def post(self, post: Post) -> None:
-        """Send a request; `answered` is called with the answer or an error."""
-        task = spawn(self._ask(post))
-        self._asking.add(task)
-        task.add_done_callback(self._asking.discard)
+        """Send a request; `on_response` is called with the response or an error."""
+        task = spawn(self._send_request(post))
+        self._in_flight.add(task)
+        task.add_done_callback(self._in_flight.discard)
 
     def close(self) -> None:
         """Cancel all requests."""
-        for task in tuple(self._asking):
+        for task in tuple(self._in_flight):
             task.cancel()
 
-    async def _ask(self, post: Post) -> None:
+    async def _send_request(self, post: Post) -> None:
         try:
             async with asyncio.timeout(post.timeout / SECOND):
-                posted = await self._exchange(post)
+                posted = await self._post_over_tls(post)
         except TimeoutError:
             posted = Posted(post.id, error="the request timed out")
         except (InvalidSpec, OSError, ValueError, asyncio.IncompleteReadError) as error:
             posted = Posted(post.id, error=str(error) or type(error).__name__)
-        self._answered(posted)
+        self._on_response(posted)
 
-    async def _exchange(self, post: Post) -> Posted:
+    async def _post_over_tls(self, post: Post) -> Posted:
         host, port, path = parse_url(post.url)
-        context = self._tls.for_outside(post.trust)
+        context = self._tls.create_external_client_context(post.trust)
         reader, writer = await asyncio.open_connection(host, port, ssl=context, limit=HEAD_BYTES)
         try:
             if not post.body:
                 return Posted(post.id)
-            writer.write(_request(host, path, post.body))
-            return await _answer(reader, post)
+            writer.write(_encode_request(host, path, post.body))
+            return await _read_response(reader, post)
         finally:
-            writer.transport.abort()  # Don't wait for an orderly end.
+            writer.transport.abort()  # Don't wait for a graceful TLS shutdown.
 
 
-def _request(host: str, path: str, body: bytes) -> bytes:
+def _encode_request(host: str, path: str, body: bytes) -> bytes:
     head = (
         f"POST {path} HTTP/1.0\r\nHost: {host}\r\n"
         f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
@@ -74,11 +74,11 @@ def _request(host: str, path: str, body: bytes) -> bytes:
     return head.encode("ascii") + body
 
 
-async def _answer(reader: asyncio.StreamReader, post: Post) -> Posted:
-    """Read an answer.
+async def _read_response(reader: asyncio.StreamReader, post: Post) -> Posted:
+    """Read an HTTP response, truncating its body to `post.max_response_bytes`.
 
     Raises:
-        ValueError, asyncio.IncompleteReadError: not an HTTP answer.
+        ValueError, asyncio.IncompleteReadError: The data is not a valid HTTP response.
     """
     try:
         head = await reader.readuntil(b"\r\n\r\n")

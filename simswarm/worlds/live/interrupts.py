@@ -1,7 +1,7 @@
-"""Keep Ctrl-C from breaking an event loop.
+"""Prevent Ctrl-C from corrupting the state of an asyncio event loop.
 
-Python raises `KeyboardInterrupt` between any two instructions. If asyncio has just taken a task's
-wake-up from its queue, that task never runs again, and whoever waits for its end waits for ever.
+Python can raise `KeyboardInterrupt` between any two instructions. If asyncio has just dequeued a
+task's wake-up callback, that task never runs again, and any code that awaits it hangs.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 @contextlib.contextmanager
 def deferred_interrupts() -> Iterator[list[int]]:
-    """Collect SIGINT and SIGTERM in a list, and give them to their handlers after the block."""
+    """Defer SIGINT and SIGTERM: collect them in a list, and raise the first after the block."""
     arrived: list[int] = []
     if threading.current_thread() is not threading.main_thread():
         yield arrived
@@ -33,9 +33,8 @@ def deferred_interrupts() -> Iterator[list[int]]:
 
 
 @contextlib.contextmanager
-def one_interrupt() -> Iterator[None]:
-    """Raise `KeyboardInterrupt` at the first SIGINT or SIGTERM, and ignore the later ones, so that
-    nothing stops the cleaning up."""
+def raise_on_first_interrupt_only() -> Iterator[None]:
+    """Raise `KeyboardInterrupt` on the first SIGINT or SIGTERM only, so cleanup can finish."""
     is_first = True
 
     def interrupt(number: int, frame: object) -> None:

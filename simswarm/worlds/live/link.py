@@ -1,7 +1,7 @@
-"""One outgoing stream of a node: its frames to one peer on one channel, in order.
+"""A node's outgoing stream: an ordered queue of frames to one peer on one channel.
 
     push ──> queue (limited) ──> head: blocked? due? ──> carrier (TCP, or the loopback)
-           └─ beyond the limit, or the carrier breaks: everything is lost, `lost` is called once
+           └─ beyond the limit, or the carrier breaks: all is lost; `on_stream_lost` is called once
 
 Invariants:
     I1. Frames leave in the order in which they were pushed.
@@ -11,7 +11,7 @@ Invariants:
         frames arrive late, at TCP's next retransmission.
 
 Source: the simulator has the same rules and timeouts for its links (`sim/network/streams.py`).
-Not here: sockets (`live/transport.py`), faults (`live/faults.py`).
+Sockets are implemented in `transport.py`, and faults in `faults.py`.
 """
 
 from __future__ import annotations
@@ -24,31 +24,40 @@ from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.faults import HEALTHY, datagram_copies, datagram_delay, stream_delay
+from simswarm.worlds.live.faults import (
+    HEALTHY,
+    draw_datagram_copies,
+    sample_datagram_delay,
+    sample_stream_delay,
+)
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
-from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT, retransmission, syn_retransmission
+from simswarm.worlds.sim.network.streams import (
+    STREAM_TIMEOUT,
+    next_retransmission_time,
+    next_syn_retransmission_time,
+)
 
 
-class LinkOwner(Protocol):
+class LinkCallbacks(Protocol):
     """Callbacks of a link to its node's transport."""
 
     entropy: Entropy
 
-    def fault(self, target: Address) -> LinkFault:
-        """Return the fault of the link to a peer."""
+    def get_link_fault(self, target: Address) -> LinkFault:
+        """Return the fault currently injected on the link to a peer."""
 
-    def lost(self, target: Address, channel: Channel) -> None:
-        """Called when the stream broke."""
+    def on_stream_lost(self, target: Address, channel: Channel) -> None:
+        """Handle a broken stream to a peer."""
 
-    def dropped(self, target: Address, frame: bytes, why: str) -> None:
-        """Called when a frame was lost, for the trace."""
+    def on_frame_dropped(self, target: Address, frame: bytes, reason: str) -> None:
+        """Record in the trace that an outgoing frame was dropped."""
 
 
-class Carrier(Protocol):
-    """Transports frames to the peer."""
+class FrameCarrier(Protocol):
+    """The interface of a connection that sends a link's frames to the peer."""
 
-    async def carry(self, frame: bytes) -> None:
+    async def send_frame(self, frame: bytes) -> None:
         """Send one frame.
 
         Raises:
@@ -56,13 +65,13 @@ class Carrier(Protocol):
         """
 
     def finish(self) -> None:
-        """Close the connection after everything was sent."""
+        """Close the connection gracefully, after the buffered data has been sent."""
 
     def close(self) -> None:
         """Close the connection at once, if there is one."""
 
 
-class _Waiting(NamedTuple):
+class _QueuedFrame(NamedTuple):
     """A frame in the queue."""
 
     frame: bytes
@@ -71,16 +80,16 @@ class _Waiting(NamedTuple):
 
 
 class Link:
-    """The stream to one peer on one channel."""
+    """An ordered queue of outgoing frames to one peer on one channel, subject to link faults."""
 
     def __init__(
-        self, target: Address, channel: Channel, owner: LinkOwner, carrier: Carrier
+        self, target: Address, channel: Channel, owner: LinkCallbacks, carrier: FrameCarrier
     ) -> None:
         self.target = target
         self.channel = channel
         self._owner = owner
         self._carrier = carrier
-        self._queue: deque[_Waiting] = deque()
+        self._queue: deque[_QueuedFrame] = deque()
         self._changed = asyncio.Event()
         self._due = 0.0
         self._worker: asyncio.Task[None] | None = None
@@ -92,34 +101,34 @@ class Link:
 
     def push(self, frame: bytes) -> None:
         """Queue a frame."""
-        if self.channel is Channel.GOSSIP and not datagram_copies(
-            self._owner.fault(self.target), self._owner.entropy
+        if self.channel is Channel.GOSSIP and not draw_datagram_copies(
+            self._owner.get_link_fault(self.target), self._owner.entropy
         ):
             # Gossip's datagrams use a stream, whose certificate proves that a member sent them.
-            self._owner.dropped(self.target, frame, "lost")
+            self._owner.on_frame_dropped(self.target, frame, "lost")
             return
         if len(self._queue) >= STREAM_QUEUE_LIMIT:
-            self._owner.dropped(self.target, frame, "queue full")
+            self._owner.on_frame_dropped(self.target, frame, "queue full")
             self.on_broken()
             return
         now = asyncio.get_running_loop().time()
-        self._queue.append(_Waiting(frame, self._arrival_time(frame), now))
+        self._queue.append(_QueuedFrame(frame, self._compute_arrival_time(frame), now))
         if self._worker is None:
-            self._worker = spawn(self._work())
+            self._worker = spawn(self._send_queued_frames())
 
-    def _arrival_time(self, frame: bytes) -> float:
-        """Return when a frame may arrive: delayed by the link, never before the previous frame."""
-        fault = self._owner.fault(self.target)
+    def _compute_arrival_time(self, frame: bytes) -> float:
+        """Return a frame's delivery time, applying the link's delay but keeping frames in order."""
+        fault = self._owner.get_link_fault(self.target)
         now = asyncio.get_running_loop().time()
         if fault == HEALTHY or fault.loss >= MILLION:
             return self._due if self._due > now else 0.0
-        delay_of = datagram_delay if self.channel is Channel.GOSSIP else stream_delay
+        delay_of = sample_datagram_delay if self.channel is Channel.GOSSIP else sample_stream_delay
         delay = delay_of(fault, len(frame), self._owner.entropy) / SECOND
         self._due = max(self._due, now + delay)
         return self._due
 
     def wake(self) -> None:
-        """Check the queue again, because the link's faults have changed."""
+        """Wake the sender task to re-examine the queue after the link's faults have changed."""
         self._changed.set()
 
     def reconnect(self) -> None:
@@ -127,16 +136,16 @@ class Link:
         self._carrier.finish()
 
     def on_broken(self) -> None:
-        """Drop all waiting frames; the next frame opens a new stream."""
+        """Handle a broken stream: drop all queued frames. The next frame opens a new connection."""
         for waiting in self._queue:
-            self._owner.dropped(self.target, waiting.frame, "stream broke")
+            self._owner.on_frame_dropped(self.target, waiting.frame, "stream broke")
         self._queue.clear()
         self._due = 0.0
         self._carrier.close()
-        self._owner.lost(self.target, self.channel)
+        self._owner.on_stream_lost(self.target, self.channel)
         self._changed.set()
 
-    async def _work(self) -> None:
+    async def _send_queued_frames(self) -> None:
         try:
             while self._queue:
                 item = self._queue[0]
@@ -144,7 +153,7 @@ class Link:
                 if not self._queue or self._queue[0] is not item:
                     continue  # The stream broke in the meantime.
                 try:
-                    await self._carrier.carry(item.frame)
+                    await self._carrier.send_frame(item.frame)
                 except OSError:
                     if self._queue and self._queue[0] is item:
                         self.on_broken()
@@ -154,24 +163,24 @@ class Link:
         finally:
             self._worker = None
 
-    async def _wait_until_sendable(self, item: _Waiting) -> None:
-        """Wait while the first frame is blocked or not due, up to the link's timeout."""
+    async def _wait_until_sendable(self, item: _QueuedFrame) -> None:
+        """Wait until the first queued frame can be sent, or until the link's timeout expires."""
         due = item.due
         loop = asyncio.get_running_loop()
         cut_since: float | None = None
         while self._queue and self._queue[0] is item:
             self._changed.clear()
             now = loop.time()
-            if self._owner.fault(self.target).loss >= MILLION:
+            if self._owner.get_link_fault(self.target).loss >= MILLION:
                 cut_since = now if cut_since is None else cut_since
                 since = item.since if self.channel is Channel.CALLS else cut_since
                 limit = since + STREAM_TIMEOUT.get(self.channel, 0) / SECOND - now
                 if limit <= 0:
-                    self._give_up(item)
+                    self._on_frame_timeout(item)
                     return
             elif cut_since is not None:
                 opens = self.channel is Channel.GOSSIP_STREAM  # a connection for each exchange
-                repeat = syn_retransmission if opens else retransmission
+                repeat = next_syn_retransmission_time if opens else next_retransmission_time
                 at = repeat(round(cut_since * SECOND), round(now * SECOND))
                 due = max(due, at / SECOND)
                 cut_since = None
@@ -180,17 +189,21 @@ class Link:
                 limit = due - now
             else:
                 return
-            await self._wait_for_change(limit)
+            await self._wait_for_link_change(limit)
 
-    def _give_up(self, item: _Waiting) -> None:
-        """Break a stream that was blocked for too long; only drop a call or a datagram."""
+    def _on_frame_timeout(self, item: _QueuedFrame) -> None:
+        """Handle a frame that timed out on a blocked link.
+
+        On the call and gossip channels, only that frame is dropped. On other channels, the stream
+        breaks.
+        """
         if self.channel in (Channel.CALLS, Channel.GOSSIP):
-            self._owner.dropped(self.target, item.frame, "too late")
+            self._owner.on_frame_dropped(self.target, item.frame, "too late")
             self._queue.popleft()
         else:
             self.on_broken()
 
-    async def _wait_for_change(self, limit: float) -> None:
+    async def _wait_for_link_change(self, limit: float) -> None:
         try:
             async with asyncio.timeout(limit):
                 await self._changed.wait()
@@ -198,7 +211,7 @@ class Link:
             pass
 
     def drop(self) -> None:
-        """Drop everything without a report, because the node itself stops."""
+        """Discard all queued frames without reporting them, and close the connection."""
         self._queue.clear()
         self._carrier.close()
         self._changed.set()

@@ -1,16 +1,16 @@
-"""Limit the connections of listening sockets that asyncio or uvicorn serve.
+"""Limit the number of connections on listening sockets that are served by asyncio or uvicorn.
 
-The limit is in the socket's own `accept`, so it also counts connections that their server doesn't
-know yet, such as those in a TLS handshake.
+The limit is enforced in the socket's `accept`, so it also counts connections that the server has
+not seen yet, such as those in a TLS handshake.
 
 Invariants:
     I1. At most `limit + CLOSING` connections are open, on all sockets of one `ConnectionLimit`.
-    I2. A connection beyond the limit takes the place of another: the oldest that has never carried
-        a byte, or else the one that has been idle longest. So idle connections lock nobody out.
-    I3. A connection that has carried nothing for `idle_seconds` is ended.
+    I2. A connection beyond the limit evicts another: the oldest that has never transferred data, or
+        else the longest idle. Idle connections therefore cannot lock clients out.
+    I3. A connection that has been idle for `idle_seconds` is shut down.
 
-Not here: the ports on which nodes reach each other, whose peers prove who they are
-(`live/admission.py`).
+The ports on which nodes connect to each other authenticate their peers, and are limited in
+`admission.py`.
 """
 
 from __future__ import annotations
@@ -23,48 +23,50 @@ from collections.abc import Callable
 from typing import Any
 
 CLOSING = 8
-"""Room for connections that were ended, but that their server hasn't closed yet."""
+"""Extra capacity for connections that were shut down but not yet closed by their server."""
 
 
 class ConnectionLimit:
-    """The connections of a group of listening sockets."""
+    """A connection limit and idle timeout, shared by a group of listening sockets."""
 
     def __init__(self, limit: int, idle_seconds: float) -> None:
         self._limit = limit
         self._idle_seconds = idle_seconds
-        self._open: dict[int, _Connection] = {}
-        """By file descriptor."""
-        self._closing: dict[int, _Connection] = {}
+        self._open: dict[int, _TrackedConnection] = {}
+        """The open connections, keyed by file descriptor."""
+        self._closing: dict[int, _TrackedConnection] = {}
         self._next_check: asyncio.TimerHandle | None = None
 
     def apply_to(self, listening: socket.socket) -> socket.socket:
-        """Return a socket that takes the place of a listening one, and keeps this limit."""
-        limited = _Listening(fileno=listening.detach())
+        """Take over a listening socket, and return a replacement that enforces this limit."""
+        limited = _LimitedListener(fileno=listening.detach())
         limited.connections = self
         return limited
 
     def admit(self, accept: Callable[[], tuple[socket.socket, Any]]) -> tuple[socket.socket, Any]:
-        """Accept a connection, and make room for it.
+        """Accept a connection, evicting another if the limit has been reached.
 
         Raises:
-            BlockingIOError: there is none, or it was refused.
+            BlockingIOError: No connection is pending, or the new connection was refused.
         """
         accepted, peer = accept()
         if len(self._open) + len(self._closing) >= self._limit + CLOSING:
             accepted.close()
             raise BlockingIOError
         if self.is_full:
-            self._end(min(self._open.values(), key=lambda one: (one.is_used, one.active_at)))
-        connection = _Connection(fileno=accepted.detach())
+            self._shut_down_connection(
+                min(self._open.values(), key=lambda other: (other.is_used, other.active_at))
+            )
+        connection = _TrackedConnection(fileno=accepted.detach())
         connection.connections, connection.active_at = self, time.monotonic()
         self._open[connection.fileno()] = connection
         if self._next_check is None:
-            self._end_idle()
+            self._shut_down_idle_connections()
         return connection, peer
 
     @property
     def is_full(self) -> bool:
-        """True if a new connection would end another."""
+        """True if the limit is reached, so that a new connection would evict an existing one."""
         return len(self._open) >= self._limit
 
     def forget(self, descriptor: int) -> None:
@@ -72,23 +74,25 @@ class ConnectionLimit:
         self._open.pop(descriptor, None)
         self._closing.pop(descriptor, None)
 
-    def _end(self, connection: _Connection) -> None:
-        """Shut a connection down. Only its server may close it, which still uses the descriptor."""
+    def _shut_down_connection(self, connection: _TrackedConnection) -> None:
+        """Shut down a connection without closing it, since its server still uses the descriptor."""
         self._closing[connection.fileno()] = self._open.pop(connection.fileno())
-        with contextlib.suppress(OSError):  # The peer has gone already.
+        with contextlib.suppress(OSError):  # The peer has already disconnected.
             connection.shutdown(socket.SHUT_RDWR)
 
-    def _end_idle(self) -> None:
+    def _shut_down_idle_connections(self) -> None:
         self._next_check = None
         for connection in list(self._open.values()):
             if time.monotonic() - connection.active_at >= self._idle_seconds:
-                self._end(connection)
+                self._shut_down_connection(connection)
         if self._open:
             loop = asyncio.get_running_loop()
-            self._next_check = loop.call_later(self._idle_seconds / 10, self._end_idle)
+            self._next_check = loop.call_later(
+                self._idle_seconds / 10, self._shut_down_idle_connections
+            )
 
 
-class _Listening(socket.socket):
+class _LimitedListener(socket.socket):
     """A listening socket whose connections count towards a limit."""
 
     connections: ConnectionLimit
@@ -105,26 +109,26 @@ class _Listening(socket.socket):
         return accepted
 
 
-class _Connection(socket.socket):
-    """An accepted socket that knows when it last carried data."""
+class _TrackedConnection(socket.socket):
+    """An accepted socket that records the time of its last activity."""
 
     connections: ConnectionLimit
     active_at = 0.0
     is_used = False
 
-    def _note_use(self) -> None:
+    def _record_activity(self) -> None:
         self.is_used, self.active_at = True, time.monotonic()
 
     def recv(self, *args: Any) -> bytes:
-        self._note_use()
+        self._record_activity()
         return super().recv(*args)
 
     def recv_into(self, *args: Any, **kwargs: Any) -> int:
-        self._note_use()
+        self._record_activity()
         return super().recv_into(*args, **kwargs)
 
     def send(self, *args: Any) -> int:
-        self._note_use()
+        self._record_activity()
         return super().send(*args)
 
     def close(self) -> None:

@@ -1,13 +1,13 @@
 """Read the logs of containers, independently of the engine that stores them.
 
-    fetch ─▶ ContainerPrinted ─▶ Done
+    fetch ─▶ ContainerLogBatch ─▶ Done
       ▲             │
       └── follow: half a second later, from the last line on, until the container has ended
 
 Following a log by polling adds up to half a second of delay, but needs no thread.
 
 Source: Docker Engine API 1.41, GET /containers/{id}/logs.
-Not here: the subscribers (`agent/logs.py`).
+Log subscriptions are implemented in `agent/logs.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from datetime import datetime
 from heapq import merge
 from typing import Any
 
-from simswarm.swarm.base.engine import ContainerPrinted, Done, LogLine, Outcome, ReadLog
+from simswarm.swarm.base.engine import ContainerLogBatch, Done, LogLine, Outcome, ReadLog
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
 
@@ -27,19 +27,19 @@ CHUNK = 500
 """Maximum number of lines reported at once, to limit the size of messages."""
 
 Fetch = Callable[[ReadLog], Awaitable[tuple[list[LogLine], bool]]]
-"""Returns the lines that a command asks for, and whether the log has ended."""
+"""A callback that returns the requested log lines, and whether the log has ended."""
 
 
 async def read_log(
-    command: ReadLog, fetch: Fetch, report: Callable[[ContainerPrinted], None]
+    command: ReadLog, fetch: Fetch, report: Callable[[ContainerLogBatch], None]
 ) -> Outcome:
-    """Read a log and report its lines, as the command demands."""
+    """Read a container's log and report it in chunks; keep polling if `command.follow` is set."""
     remaining = command
     while True:
         lines, has_ended = await fetch(remaining)
         for first in range(0, len(lines), CHUNK):
             chunk = tuple(lines[first : first + CHUNK])
-            report(ContainerPrinted(command.container, command.task, command.reader, chunk))
+            report(ContainerLogBatch(command.container, command.task, command.reader, chunk))
         if has_ended or not command.follow:
             return Done(container=command.container)
         if lines:
@@ -48,7 +48,7 @@ async def read_log(
         await asyncio.sleep(POLL_SECONDS)
 
 
-def lines_of(client: Any, command: ReadLog) -> list[LogLine]:
+def fetch_log_lines(client: Any, command: ReadLog) -> list[LogLine]:
     """Return Docker's log lines for a command, ordered by time.
 
     The engine stamps each line, but returns stdout and stderr mixed in no fixed order.
@@ -56,7 +56,7 @@ def lines_of(client: Any, command: ReadLog) -> list[LogLine]:
     seconds = command.since // SECOND
     streams = [
         [
-            _line(text, is_error=is_error)
+            _parse_line(text, is_error=is_error)
             for text in client.logs(
                 command.container,
                 stdout=not is_error,
@@ -68,17 +68,17 @@ def lines_of(client: Any, command: ReadLog) -> list[LogLine]:
         ]
         for is_error in (False, True)
     ]
-    found = [line for line in merge(*streams, key=lambda line: line.at) if line.at >= command.since]
-    return found if command.tail is None else found[max(0, len(found) - command.tail) :]
+    lines = [line for line in merge(*streams, key=lambda line: line.at) if line.at >= command.since]
+    return lines if command.tail is None else lines[max(0, len(lines) - command.tail) :]
 
 
-def _line(printed: bytes, *, is_error: bool) -> LogLine:
-    moment, _, text = printed.decode(errors="replace").partition(" ")
-    return LogLine(_instant(moment), text, is_error)
+def _parse_line(printed: bytes, *, is_error: bool) -> LogLine:
+    timestamp, _, text = printed.decode(errors="replace").partition(" ")
+    return LogLine(_parse_timestamp(timestamp), text, is_error)
 
 
-def _instant(moment: str) -> Instant:
+def _parse_timestamp(timestamp: str) -> Instant:
     """Parse an RFC 3339 time with nine fractional digits, in UTC."""
-    whole, _, fraction = moment.rstrip("Z").partition(".")
+    whole, _, fraction = timestamp.rstrip("Z").partition(".")
     seconds = int(datetime.fromisoformat(f"{whole}+00:00").timestamp())
     return seconds * SECOND + int(fraction.ljust(9, "0") or 0)

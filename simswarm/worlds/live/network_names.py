@@ -1,4 +1,4 @@
-"""Rename the network `default` of a stack without a name: Docker's engine reserves that name."""
+"""Map the network name `default`, which the Docker engine reserves, to a substitute and back."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ _RESERVED = "default"
 _SUBSTITUTE = "simswarm_default"
 
 
-def name_in_engine(name: str) -> str:
-    """Return the name under which an engine has a network of a scenario."""
+def to_engine_name(name: str) -> str:
+    """Translate a scenario's network name to the name used in the Docker engine."""
     return _SUBSTITUTE if name == _RESERVED else name
 
 
-def name_in_scenario(name: str) -> str:
-    """Return the scenario's name for a network of an engine."""
+def to_scenario_name(name: str) -> str:
+    """Translate a Docker engine's network name to the name used in the scenario."""
     return _RESERVED if name == _SUBSTITUTE else name
 
 
 def with_scenario_name(network: dict[str, Any]) -> dict[str, Any]:
     """Return an engine's description of a network, with the scenario's name for it."""
-    return {**network, "Name": name_in_scenario(network["Name"])}
+    return {**network, "Name": to_scenario_name(network["Name"])}

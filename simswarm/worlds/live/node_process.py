@@ -1,4 +1,4 @@
-"""One node as one process: `python -m simswarm.worlds.live.node_process CONFIG.json`.
+"""Run a node as a process: `python -m simswarm.worlds.live.node_process CONFIG.json`.
 
     start ──> listen, reach the engine ──> control socket open, `Listening`
           ──> Start(endpoints) ──> boot from disk ──> runs until Stop, Halt or a signal
@@ -10,12 +10,13 @@ Invariants:
     I1. A process runs one node for one boot; the next boot uses a new process.
     I2. Every observation is in the trace file at the end of the event-loop turn in which it was
         made. A node that can't write its trace ends at once.
-    I3. Ending needs no disk: the supervisor gets the reason on the control socket, and a log that
+    I3. Exiting needs no disk: the supervisor gets the reason on the control socket, and a log that
         can't be written is ignored.
 
 The supervisor adds the swarm's label to the command line, to find the process by it.
 
-Not here: the node (`node/`), the loop (`live/driver.py`), the parent process (`live/supervisor/`).
+The node is implemented in `node/`, its event loop in `driver.py`, and the parent process in
+`live/supervisor/`.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from simswarm.extras import needed_by
-from simswarm.files.userfiles import appending, remove_file
+from simswarm.files.userfiles import open_for_append, remove_file
 from simswarm.swarm.base.effects import Effect, Field, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
@@ -45,50 +46,48 @@ from simswarm.swarm.store import Change, Store
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.control import (
     AllowPrivileges,
-    Answer,
     Booted,
+    CallResponse,
     CancelCall,
     ClientCall,
+    ControlCommand,
     Halted,
     Links,
     Listening,
     Mark,
     Moved,
-    Order,
     ProcessConfig,
     Report,
     Start,
     Stop,
-    line,
-    read_config,
-    read_order,
+    decode_command,
+    decode_config,
+    encode_line,
 )
 from simswarm.worlds.live.disk import OUT_OF_DESCRIPTORS
 from simswarm.worlds.live.driver import Driver, Environment
 from simswarm.worlds.live.engine import Engine
 from simswarm.worlds.live.listeners import ConnectionLimit
-from simswarm.worlds.live.sharedkey import KEY_FILE, Endpoint, shared_key
+from simswarm.worlds.live.sharedkey import KEY_FILE, Endpoint, load_or_create_shared_key
 from simswarm.worlds.live.simulated_engine import SimulatedEngine
 from simswarm.worlds.live.system import SystemClock, SystemEntropy
-from simswarm.worlds.live.traces import Applied, Observed, Reached, Seen, TraceWriter
-from simswarm.worlds.live.watch import RaftSeen, WatchedNode, boot_watched
+from simswarm.worlds.live.traces import Applied, Observed, RaftActivityEntry, TraceWriter, Watermark
+from simswarm.worlds.live.watch import RaftActivity, RaftRecordingNode, boot_with_raft_recording
 
 TRACE_FILE = "trace.ndjson"
 DISK_FOLDER = "disk"
 STOPPED_FILE = "stopped"
-"""This file in a node's folder means that somebody has stopped the node: only its user starts it
-again.
-"""
+"""A marker file for a node that was stopped deliberately; only the user restarts it."""
 STOP_SECONDS = 5.0
 """Time limit for a graceful stop."""
 ACCEPT_AGAIN_SECONDS = 1.0
 """Time for which asyncio pauses a listening socket after it ran out of file descriptors."""
 START_SECONDS = 120.0
-"""Time limit for the order to boot to arrive; the supervisor may have been killed."""
+"""The timeout for the `Start` command to arrive, in case the supervisor was killed."""
 REPORT_SECONDS = 2
-"""Time for which a failed process may try to report the reason before the system ends it."""
+"""The time that a failed process has to report its error before SIGALRM kills it."""
 MAX_SUPERVISORS = 8
-"""Connections to the control socket; it ends them after `IDLE_SECONDS` of silence."""
+"""The maximum number of control connections; they are closed if idle for `IDLE_SECONDS`."""
 IDLE_SECONDS = 24 * 3600
 MAX_LINE_BYTES = 64 * 1024 * 1024
 STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED = 0, 2, 3, 70, 74
@@ -111,7 +110,7 @@ class NodeProcess:
         self._server: asyncio.Server | None = None
         self._networking: asyncio.Task[None] | None = None
         self._exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._engine = _engine(config)
+        self._engine = _create_engine(config)
         environment = Environment(
             clock=self._clock,
             entropy=SystemEntropy(),
@@ -119,38 +118,38 @@ class NodeProcess:
             folder=Path(config.disk or Path(config.folder) / DISK_FOLDER),
             host=config.endpoint[0],
             port=config.endpoint[1],
-            key=shared_key(Path(config.socket).with_name(KEY_FILE)),
+            key=load_or_create_shared_key(Path(config.socket).with_name(KEY_FILE)),
             every_message=self._full,
             gossip_port=config.gossip_port,
         )
         self._driver = Driver(config.node, environment, self, self._boot_node)
 
     async def run(self) -> int:
-        """Run until the node ends; returns the exit code."""
+        """Run until the node stops, and return the exit code."""
         loop = asyncio.get_running_loop()
-        loop.set_exception_handler(self._on_bug)
+        loop.set_exception_handler(self._on_unhandled_exception)
         for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self._stop)
+            loop.add_signal_handler(number, self._stop_node)
         self._endpoint = await self._driver.open()
         remove_file(Path(self._config.socket))
         listening = socket.create_server(self._config.socket, family=socket.AF_UNIX)
         limited = ConnectionLimit(MAX_SUPERVISORS, IDLE_SECONDS).apply_to(listening)
         self._server = await asyncio.start_unix_server(
-            self._serve, sock=limited, limit=MAX_LINE_BYTES
+            self._serve_supervisor, sock=limited, limit=MAX_LINE_BYTES
         )
         loop.call_later(START_SECONDS, self._on_start_timeout)
         code = await self._exit_code
         if code == STOPPED:
             with contextlib.suppress(OSError):
-                appending(Path(self._config.folder) / STOPPED_FILE).close()
-        await self._close()
+                open_for_append(Path(self._config.folder) / STOPPED_FILE).close()
+        await self._close_resources()
         return code
 
     def _on_start_timeout(self) -> None:
         if self._driver.node is None:
-            self._end(START_FAILED)
+            self._set_exit_code(START_FAILED)
 
-    async def _close(self) -> None:
+    async def _close_resources(self) -> None:
         if self._networking is not None:
             self._networking.cancel()
         if self._server is not None:
@@ -162,25 +161,29 @@ class NodeProcess:
         try:
             self._trace.close()
         except OSError as error:
-            self._abort(TRACE_FAILED, f"can't write its trace: {describe_os_error(error)}")
+            self._abort(
+                TRACE_FAILED, f"the node can't write its trace file: {describe_os_error(error)}"
+            )
 
-    def _stop(self) -> None:
+    def _stop_node(self) -> None:
         """Stop gracefully, or by force after `STOP_SECONDS`."""
         self._stopping = True
         if self._driver.node is None:
-            self._end(STOPPED)
+            self._set_exit_code(STOPPED)
             return
         self._driver.shut_down()
-        asyncio.get_running_loop().call_later(STOP_SECONDS, self._end, STOPPED)
+        asyncio.get_running_loop().call_later(STOP_SECONDS, self._set_exit_code, STOPPED)
 
-    def _end(self, code: int) -> None:
+    def _set_exit_code(self, code: int) -> None:
         if not self._exit_code.done():
             self._exit_code.set_result(code)
 
-    def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def _on_unhandled_exception(
+        self, _: asyncio.AbstractEventLoop, context: dict[str, Any]
+    ) -> None:
         error = context.get("exception")
         if "socket" in context and isinstance(error, OSError) and error.errno in OUT_OF_DESCRIPTORS:
-            self._driver.waited("a file descriptor", ACCEPT_AGAIN_SECONDS)
+            self._driver.record_resource_wait("a file descriptor", ACCEPT_AGAIN_SECONDS)
             return  # A listening socket: asyncio accepts again after a second.
         reason = str(context.get("message", "failed"))
         if error is not None:
@@ -188,108 +191,112 @@ class NodeProcess:
         self._abort(BUG, reason, error)
 
     def _abort(self, code: int, reason: str, error: BaseException | None = None) -> NoReturn:
-        """End the process at once, as in a crash, whatever else fails here."""
+        """Exit the process immediately, after a best-effort attempt to report the reason."""
         try:
             signal.alarm(REPORT_SECONDS)  # A hanging disk must not keep this process alive.
             for writer in self._connections:
                 with contextlib.suppress(Exception):
-                    self._report(writer, Halted(reason, code))
+                    self._send_report(writer, Halted(reason, code))
             with contextlib.suppress(OSError):
                 self._trace.flush()
             _log(reason, error)
         finally:
             os._exit(code)
 
-    # ── what the driver reports ──────────────────────────────────────────────────────────────
+    # ── callbacks of the driver ──────────────────────────────────────────────────────────────
 
     def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
         """Write a trace record."""
         check_fields(kind, tuple(dict(fields)))
         if self._full or kind not in FULL_ONLY:
             self._trace.add(Observed(at, kind, fields))
-            self._flush_soon()
+            self._schedule_trace_flush()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
-        """Write an applied entry to the trace; a snapshot isn't an entry."""
+        """Write an applied Raft entry to the trace; skip changes that restore a snapshot."""
         if self._store is not None and self._store.restoring:
             return
         self._trace.add(Applied(self._clock.now().mono, index, tuple(changes)))
-        self._flush_soon()
+        self._schedule_trace_flush()
 
-    def _flush_soon(self) -> None:
+    def _schedule_trace_flush(self) -> None:
         if not self._flushing:
             self._flushing = True
-            asyncio.get_running_loop().call_soon(self._flush)
+            asyncio.get_running_loop().call_soon(self._flush_trace)
 
-    def _flush(self) -> None:
+    def _flush_trace(self) -> None:
         self._flushing = False
         try:
             self._trace.flush()
         except OSError as error:
-            self._abort(TRACE_FAILED, f"can't write its trace: {describe_os_error(error)}")
+            self._abort(
+                TRACE_FAILED, f"the node can't write its trace file: {describe_os_error(error)}"
+            )
 
-    def replied(self, call: int, frame: bytes, last: bool) -> None:
-        """Send an answer to the client."""
+    def on_reply(self, call: int, frame: bytes, last: bool) -> None:
+        """Send a response to the supervisor that made the call."""
         known = self._calls.get(call)
         if known is None:
             return  # The client has disconnected.
         writer, id = known
         if last:
             del self._calls[call]
-        self._report(writer, Answer(id, frame, last))
+        self._send_report(writer, CallResponse(id, frame, last))
 
-    def halted(self, reason: str) -> None:
+    def on_halted(self, reason: str) -> None:
         """Report that the node has stopped itself, and end the process."""
         code = STOPPED if self._stopping else HALTED
         for writer in self._connections:
-            self._report(writer, Halted(reason, code))
-        self._end(code)
+            self._send_report(writer, Halted(reason, code))
+        self._set_exit_code(code)
         _log(f"halted: {reason}")
 
     # ── control ──────────────────────────────────────────────────────────────────────────────
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_supervisor(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         self._connections.append(writer)
         name = self._config.node.name
         booted = self._driver.node is not None
-        self._report(writer, Listening(name, os.getpid(), self._endpoint, booted))
+        self._send_report(writer, Listening(name, os.getpid(), self._endpoint, booted))
         try:
             while text := await reader.readline():
-                self._execute(writer, read_order(text))
+                self._execute_command(writer, decode_command(text))
         except (RemoteProtocolError, OSError, ValueError) as error:
             _log(f"control connection: {error}")
         except asyncio.CancelledError:
             pass  # The process is ending; Python 3.11 reports a cancelled handler as a failure.
         finally:
             self._connections.remove(writer)
-            self._cancel_calls_of(writer)
+            self._cancel_supervisor_calls(writer)
             writer.close()
 
-    def _cancel_calls_of(self, writer: asyncio.StreamWriter) -> None:
+    def _cancel_supervisor_calls(self, writer: asyncio.StreamWriter) -> None:
         """Cancel the calls of a supervisor that has disconnected."""
         for call in [call for call, (owner, _) in self._calls.items() if owner is writer]:
             del self._calls[call]
             self._driver.cancel_call(call)
 
     @staticmethod
-    def _report(writer: asyncio.StreamWriter, report: Report) -> None:
+    def _send_report(writer: asyncio.StreamWriter, report: Report) -> None:
         if not writer.is_closing():
-            writer.write(line(report))
+            writer.write(encode_line(report))
 
-    def _execute(self, writer: asyncio.StreamWriter, order: Order) -> None:
-        match order:
+    def _execute_command(self, writer: asyncio.StreamWriter, command: ControlCommand) -> None:
+        match command:
             case Start(endpoints):
                 self._driver.transport.update_endpoints(dict(endpoints))
                 if self._driver.node is None:
                     self._boot()
-                self._report(writer, Booted())
+                self._send_report(writer, Booted())
             case Moved(endpoints):
                 self._driver.transport.update_endpoints(dict(endpoints))
             case Links(table):
                 self._driver.transport.apply_faults(table)
             case Mark():
-                self._trace.add(Reached(self._clock.now().mono))
-                self._flush_soon()
+                self._trace.add(Watermark(self._clock.now().mono))
+                self._schedule_trace_flush()
             case ClientCall(id, client, frame):
                 call = self._driver.call(frame, Identity(client))
                 self._calls[call] = (writer, id)
@@ -302,19 +309,21 @@ class NodeProcess:
             case AllowPrivileges(allowed):
                 self._engine.allow_privileges(allowed=allowed)
             case Stop():
-                self._stop()
+                self._stop_node()
 
     def _boot(self) -> None:
         try:
             self._driver.boot(SystemEntropy())
         except OSError as error:
-            self._abort(START_FAILED, f"can't read its disk: {describe_os_error(error)}")
+            self._abort(
+                START_FAILED, f"can't read the node's data directory: {describe_os_error(error)}"
+            )
 
     def _boot_node(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
-    ) -> tuple[WatchedNode, list[Effect]]:
+    ) -> tuple[RaftRecordingNode, list[Effect]]:
         """Boot the node, and record its Raft activity for the supervisor."""
-        watched, effects = boot_watched(
+        watched, effects = boot_with_raft_recording(
             config, disk, entropy, now, self._on_raft_activity, self._on_manager_started
         )
         if self._config.engine == "docker":
@@ -322,26 +331,26 @@ class NodeProcess:
         return watched, effects
 
     def _start_networks(self, node: Node) -> None:
-        """Build the host's networks from the node's tables, and put containers on them."""
+        """Set up the host's overlay networks from the node's gossip tables, for its containers."""
         from simswarm.worlds.live.docker import DockerEngine
-        from simswarm.worlds.live.overlay.networking import Networking
+        from simswarm.worlds.live.overlay.networking import NodeNetworkManager
 
         engine, hosts = self._engine, self._driver.transport.endpoints
-        assert isinstance(engine, DockerEngine), "only real containers have networks"
-        networking = Networking(node, engine.client, self._endpoint[0], hosts)
-        engine.use_networks(networking.networks_of)
-        self._driver.on_steps = networking.on_steps
+        assert isinstance(engine, DockerEngine), "overlay networks require a real Docker engine"
+        networking = NodeNetworkManager(node, engine.client, self._endpoint[0], hosts)
+        engine.set_networks_callback(networking.networks_of)
+        self._driver.on_node_stepped = networking.on_node_stepped
         self._networking = spawn(networking.serve())
 
     def _on_manager_started(self, manager: Manager) -> None:
-        """Record the changes that this node's manager applies."""
+        """Start recording the store changes of a newly started manager in the trace."""
         self._store = manager.store
         self._store.watch(self)
 
-    def _on_raft_activity(self, seen: RaftSeen) -> None:
-        """Record an activity of this manager's Raft."""
-        self._trace.add(Seen(self._clock.now().mono, seen))
-        self._flush_soon()
+    def _on_raft_activity(self, activity: RaftActivity) -> None:
+        """Write this manager's Raft activity to the trace."""
+        self._trace.add(RaftActivityEntry(self._clock.now().mono, activity))
+        self._schedule_trace_flush()
 
 
 def _log(text: str, error: BaseException | None = None) -> None:
@@ -353,7 +362,7 @@ def _log(text: str, error: BaseException | None = None) -> None:
         sys.stderr.flush()
 
 
-def _engine(config: ProcessConfig) -> Engine:
+def _create_engine(config: ProcessConfig) -> Engine:
     if config.engine == "none":
         return SimulatedEngine(node=config.node.description)
     with needed_by("simswarm live"):
@@ -362,7 +371,7 @@ def _engine(config: ProcessConfig) -> Engine:
     return DockerEngine(connect(), config.swarm, config.node.name)
 
 
-async def _serve(config: ProcessConfig) -> int:
+async def _run_node_process(config: ProcessConfig) -> int:
     try:
         return await NodeProcess(config).run()
     except SimswarmError as error:
@@ -373,13 +382,13 @@ async def _serve(config: ProcessConfig) -> int:
 
 
 def main(path: str) -> int:
-    """Run the node of a configuration file; returns the exit code."""
+    """Run the node that a configuration file describes, and return the exit code."""
     try:
-        config = read_config(Path(path).read_bytes())
+        config = decode_config(Path(path).read_bytes())
     except (OSError, SimswarmError) as error:
         _log(f"{path}: {error}")
         return START_FAILED
-    return asyncio.run(_serve(config))
+    return asyncio.run(_run_node_process(config))
 
 
 if __name__ == "__main__":

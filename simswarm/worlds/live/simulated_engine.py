@@ -4,7 +4,7 @@ Used for live runs without Docker (`live up --engine none`), for tests of the li
 the conformance suite. The containers end with the process, just as real containers end when the
 supervisor kills a node.
 
-Not here: the engine itself (`sim/machine/engine.py`).
+The engine itself is implemented in `sim/machine/engine.py`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import asyncio
 from simswarm.swarm.base.engine import EngineCommand
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import NodeDescription
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.live.system import SystemEntropy
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -23,7 +23,7 @@ from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.machine.registry import Registry
 
-AT_ONCE = ImageBehaviour(
+INSTANT_IMAGE = ImageBehaviour(
     pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0), listen=Fixed(0)
 )
 
@@ -33,37 +33,37 @@ class SimulatedEngine:
 
     def __init__(self, images: Images | None = None, node: NodeDescription | None = None) -> None:
         """By default all images exist, and their containers start, listen and stop at once."""
-        self._images = images or Images(AT_ONCE)
+        self._images = images or Images(INSTANT_IMAGE)
         self._node = node or NodeDescription()
         self._env = SimEnvironment()
         self._alarm: asyncio.TimerHandle | None = None
 
     async def open(self, sink: EngineSink) -> None:
-        rules = rules_of(self._node.engine_version)
+        rules = get_version_rules(self._node.engine_version)
         self._engine = Engine(self._env, Registry(self._images), SystemEntropy(), sink, rules=rules)
         self._engine.machine.node = self._node
-        self._advance()
+        self._process_due_events()
 
     def allow_privileges(self, *, allowed: bool) -> None:
-        """Ignore this, because containers in memory have no power over the host."""
+        """Do nothing, because in-memory containers have no access to the host."""
 
     def submit(self, id: int, command: EngineCommand) -> None:
-        self._advance()
+        self._process_due_events()
         self._engine.run(id, command)
-        self._advance()
+        self._process_due_events()
 
     def cancel(self, id: int) -> None:
-        self._advance()
+        self._process_due_events()
         self._engine.cancel(id)
-        self._advance()
+        self._process_due_events()
 
     async def close(self) -> None:
         self._engine.crash(wipe=True)
         if self._alarm is not None:
             self._alarm.cancel()
 
-    def _advance(self) -> None:
-        """Let the engine do everything that is due, and wake it when more is."""
+    def _process_due_events(self) -> None:
+        """Process all due engine events, and schedule a callback for the next one."""
         loop = asyncio.get_running_loop()
         now = round(loop.time() * SECOND)
         while self._env.peek() <= now + 1:  # asyncio may call back a nanosecond early
@@ -72,4 +72,4 @@ class SimulatedEngine:
         if self._alarm is not None:
             self._alarm.cancel()
         if self._env.waiting:
-            self._alarm = loop.call_at(self._env.peek() / SECOND, self._advance)
+            self._alarm = loop.call_at(self._env.peek() / SECOND, self._process_due_events)

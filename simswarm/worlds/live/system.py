@@ -5,7 +5,7 @@ Invariants:
         several nodes can be merged by it; it never goes back.
     I2. System entropy has no seed: forks are independent because every draw is.
 
-Not here: seeded entropy (`base/entropy.py`), with which the conformance suite runs live nodes.
+Seeded entropy, which the conformance suite uses for live nodes, is in `base/entropy.py`.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ class Clock(Protocol):
     """A node's source of time."""
 
     def now(self) -> Now:
-        """Return the time of both clocks."""
+        """Return the current monotonic and wall-clock times."""
 
 
 class SystemClock:
     """The machine's monotonic clock and its wall clock."""
 
     def now(self) -> Now:
-        """Return the time of both clocks, in nanoseconds."""
+        """Return the current monotonic and wall-clock times, in nanoseconds."""
         return Now(time.monotonic_ns(), time.time_ns())
 
 
@@ -40,5 +40,5 @@ class SystemEntropy(Entropy):
         self._random = SystemRandom()
 
     def fork(self, name: str) -> SystemEntropy:
-        """Return this object: all draws are independent anyway."""
+        """Return `self`: the operating system's randomness needs no separate named streams."""
         return self

@@ -1,4 +1,4 @@
-"""TLS 1.3 between nodes, with certificates on both sides.
+"""Mutual TLS 1.3 for connections between live nodes.
 
     node ── its certificate ──> the node's port        OpenSSL rejects peers of other roots
     joiner ── no certificate ─> the next port          only for requesting a certificate
@@ -8,13 +8,13 @@ the chain in the first frame; this chain must begin with the certificate of the 
 
 Invariants:
     I1. A node without a certificate accepts no connections.
-    I2. OpenSSL reads keys from files, but no private key is on a disk in clear for that.
+    I2. OpenSSL reads keys from files, but private keys are never written to them unencrypted.
     I3. A connection without traffic costs a few dozen KB, not the 300 KB that asyncio's own TLS
-        allocates with the first byte (`Accepted`).
+        allocates with the first byte (`TLSServerConnection`).
 
 Source: swarmkit ca/config.go (NewServerTLSConfig, NewClientTLSConfig). There joiners use the same
 port, and their permissions are checked for each call.
-Not here: frames and connections (`transport.py`), permissions (`wire/access.py`).
+Frames and connections are implemented in `transport.py`, and permissions in `wire/access.py`.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from simswarm.swarm.pki.keys import encrypted_key_pem
+from simswarm.swarm.pki.keys import encode_encrypted_key_pem
 
 JOINERS_PORT = 1
-"""Distance from a node's port to its port for joiners."""
+"""The offset from a node's main port to its port for joining nodes."""
 _CHUNK = 64 * 1024
 _MAX_UNREAD = 256 * 1024
-"""Maximum number of bytes of answers that a peer may leave unread."""
+"""The maximum number of response bytes buffered for a peer that is not reading."""
 
 
 class TLSContexts:
@@ -44,29 +44,29 @@ class TLSContexts:
         self.trust = b""
         self._key = b""
         self.for_members: ssl.SSLContext | None = None
-        """For connections from nodes; None: this node has no certificate yet."""
+        """The server context for swarm members, or None until this node has a certificate."""
         self.for_joiners: ssl.SSLContext | None = None
-        self.client = _context(ssl.PROTOCOL_TLS_CLIENT)
-        """For this node's own connections."""
+        self.client = _create_ssl_context(ssl.PROTOCOL_TLS_CLIENT)
+        """The client context for this node's outgoing connections."""
 
     def use(self, chain: bytes, key: bytes, trust: bytes) -> None:
         """Use this certificate and these roots for new connections."""
         self.chain, self.trust, self._key = chain, trust, key
-        self.client = _context(ssl.PROTOCOL_TLS_CLIENT)
+        self.client = _create_ssl_context(ssl.PROTOCOL_TLS_CLIENT)
         if trust:
             self.client.load_verify_locations(cadata=trust.decode("ascii"))
             self.client.verify_mode = ssl.CERT_REQUIRED
         if chain:
-            members, joiners = (_context(ssl.PROTOCOL_TLS_SERVER) for _ in range(2))
+            members, joiners = (_create_ssl_context(ssl.PROTOCOL_TLS_SERVER) for _ in range(2))
             members.load_verify_locations(cadata=trust.decode("ascii"))
             members.verify_mode = ssl.CERT_REQUIRED
             for server in (members, joiners):
                 server.num_tickets = 0  # TLS sessions are never resumed.
-            _load(chain, key, self.client, members, joiners)
+            _load_certificate_chain(chain, key, self.client, members, joiners)
             self.for_members, self.for_joiners = members, joiners
 
-    def for_outside(self, trust: bytes) -> ssl.SSLContext:
-        """Return a context for a server outside the swarm, with a host name and perhaps TLS 1.2.
+    def create_external_client_context(self, trust: bytes) -> ssl.SSLContext:
+        """Return a client context for external servers; it checks hostnames and allows TLS 1.2.
 
         Raises:
             ssl.SSLError: `trust` contains no valid root.
@@ -75,11 +75,11 @@ class TLSContexts:
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_verify_locations(cadata=trust.decode("ascii"))
         if self.chain:
-            _load(self.chain, self._key, context)
+            _load_certificate_chain(self.chain, self._key, context)
         return context
 
 
-def _context(protocol: int) -> ssl.SSLContext:
+def _create_ssl_context(protocol: int) -> ssl.SSLContext:
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     # Nodes have ids instead of host names; `pki.verify` checks them.
@@ -88,28 +88,28 @@ def _context(protocol: int) -> ssl.SSLContext:
     return context
 
 
-def _load(chain: bytes, key: bytes, *contexts: ssl.SSLContext) -> None:
+def _load_certificate_chain(chain: bytes, key: bytes, *contexts: ssl.SSLContext) -> None:
     """Load a certificate and key. `ssl` reads only files, so the key in the file is encrypted."""
     password = os.urandom(32).hex()
     file, name = tempfile.mkstemp(prefix="simswarm-")
     try:
-        with os.fdopen(file, "wb") as written:
-            written.write(encrypted_key_pem(key, password.encode()) + chain)
+        with os.fdopen(file, "wb") as stream:
+            stream.write(encode_encrypted_key_pem(key, password.encode()) + chain)
         for context in contexts:
             context.load_cert_chain(name, password=password)
     finally:
         Path(name).unlink()
 
 
-def peer_certificate(transport: Any) -> bytes | None:
+def get_peer_certificate(transport: Any) -> bytes | None:
     """Return the certificate with which the peer has authenticated, or None."""
     connection = transport.get_extra_info("ssl_object")
-    found: bytes | None = connection.getpeercert(binary_form=True)
-    return found
+    certificate: bytes | None = connection.getpeercert(binary_form=True)
+    return certificate
 
 
-class Accepted(asyncio.Protocol):
-    """The accepting end of a TLS connection.
+class TLSServerConnection(asyncio.Protocol):
+    """The server side of a TLS connection.
 
     `reader` returns the peer's data, and raises `ssl.SSLError` if the handshake fails.
     """
@@ -133,20 +133,20 @@ class Accepted(asyncio.Protocol):
 
     @property
     def subject(self) -> tuple[str, str]:
-        """The node id and role in this certificate; empty if there is none."""
-        peer_certificate: Any = self._tls.getpeercert() or {}
+        """The node ID and role in the peer's certificate; empty strings if there is none."""
+        get_peer_certificate: Any = self._tls.getpeercert() or {}
         names = {
-            kind: value for part in peer_certificate.get("subject", ()) for kind, value in part
+            kind: value for part in get_peer_certificate.get("subject", ()) for kind, value in part
         }
         return names.get("commonName", ""), names.get("organizationalUnitName", "")
 
     def write(self, data: bytes) -> None:
-        """Send data. A peer that never reads loses the connection."""
+        """Send data; abort the connection if the peer has left too much data unread."""
         if self._transport is None or self._transport.is_closing():
             return
         while data:
             data = data[self._tls.write(data) :]
-        self._flush()
+        self._flush_encrypted_data()
         if self._transport.get_write_buffer_size() > _MAX_UNREAD:
             self._transport.abort()
 
@@ -175,9 +175,9 @@ class Accepted(asyncio.Protocol):
             pass
         except ssl.SSLError as error:
             self.reader.set_exception(error)
-        self._flush()
+        self._flush_encrypted_data()
 
-    def _flush(self) -> None:
+    def _flush_encrypted_data(self) -> None:
         if self._transport is not None and self._to_send.pending:
             self._transport.write(self._to_send.read())
 

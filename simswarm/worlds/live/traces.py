@@ -1,4 +1,4 @@
-"""The trace file of a node process: lines that are written in batches and read as they come.
+"""Write a node process's trace file in batches of JSON lines, and read it incrementally.
 
     ["observed", at, "raft.role", [["role", "leader"], …]]
     ["applied", at, 17, […]]        an entry that this manager applied: its index and changes
@@ -13,7 +13,7 @@ Invariants:
     I2. A line that a crash or a full disk has cut short is closed with `TORN` by the next process
         that writes to the file, and skipped by readers.
 
-Not here: merging the nodes' traces (`live/supervisor/world.py`).
+The traces of all nodes are merged in `live/supervisor/world.py`.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from typing import Any
 
 import msgspec
 
-from simswarm.files.userfiles import appending
+from simswarm.files.userfiles import open_for_append
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.store import Change
-from simswarm.worlds.live.watch import RaftSeen
+from simswarm.worlds.live.watch import RaftActivity
 
 
 class Observed(Value, frozen=True, tag="observed"):
-    """A record of a node."""
+    """A trace record emitted by a node."""
 
     at: Instant
     kind: str
@@ -42,32 +42,30 @@ class Observed(Value, frozen=True, tag="observed"):
 
 
 class Applied(Value, frozen=True, tag="applied"):
-    """An entry that a manager has applied."""
+    """A Raft log entry that a manager has applied to its store."""
 
     at: Instant
     index: int
     changes: tuple[Change, ...]
 
 
-class Seen(Value, frozen=True, tag="raft"):
-    """An activity of a manager's Raft."""
+class RaftActivityEntry(Value, frozen=True, tag="raft"):
+    """A trace line that records a manager's Raft activity."""
 
     at: Instant
-    seen: RaftSeen
+    seen: RaftActivity
 
 
-class Reached(Value, frozen=True, tag="reached"):
-    """Confirms that the trace contains everything that this node observed before `at`."""
+class Watermark(Value, frozen=True, tag="reached"):
+    """A marker that the trace contains everything the node observed before `at`."""
 
     at: Instant
 
 
-Entry = Observed | Applied | Seen
-Line = Entry | Reached
+Entry = Observed | Applied | RaftActivityEntry
+Line = Entry | Watermark
 TORN = b"\x18\n"
-"""Ends a line that was cut short. No complete line ends like this, because JSON contains no
-control characters.
-"""
+"""The terminator of a truncated line. Complete lines are JSON, without control characters."""
 
 _encode = msgspec.json.Encoder().encode
 _decoder: msgspec.json.Decoder[Line] = msgspec.json.Decoder(Line)
@@ -81,7 +79,7 @@ class TraceWriter:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        with appending(path, private=True) as file:
+        with open_for_append(path, private=True) as file:
             self._descriptor = os.dup(file.fileno())
         self._lines: list[bytes] = []
         size = os.fstat(self._descriptor).st_size
@@ -94,7 +92,7 @@ class TraceWriter:
 
     @property
     def waiting(self) -> bool:
-        """True if there is something to flush."""
+        """True if there are unflushed lines."""
         return bool(self._lines)
 
     def flush(self) -> None:
@@ -116,31 +114,33 @@ class TraceWriter:
         os.close(self._descriptor)
 
 
-class TraceLines:
-    """Decodes a trace that arrives in pieces of any size."""
+class TraceDecoder:
+    """An incremental decoder for a trace that arrives in chunks of any size."""
 
     def __init__(self, source: str) -> None:
-        """`source` names the trace in errors."""
+        """Create a decoder; `source` identifies the trace in error messages."""
         self.starts_mid_line = False
-        """The next line may lack its beginning."""
+        """True if the next line may be missing its beginning, and must be skipped."""
         self._source = source
         self._rest = b""
 
-    def feed(self, piece: bytes) -> list[Line]:
-        """Return the lines that a piece completes."""
-        whole, newline, self._rest = (self._rest + piece).rpartition(b"\n")
+    def feed(self, chunk: bytes) -> list[Line]:
+        """Append a chunk of data, and return the lines that are now complete."""
+        complete, newline, self._rest = (self._rest + chunk).rpartition(b"\n")
         if not newline:
             return []
-        lines = whole.split(b"\n")[self.starts_mid_line :]
+        lines = complete.split(b"\n")
+        if self.starts_mid_line:
+            del lines[0]
         self.starts_mid_line = False
         try:
             return [_decoder.decode(text) for text in lines if not text.endswith(TORN[:-1])]
         except (msgspec.MsgspecError, ValueError) as error:
-            raise RemoteProtocolError(f"{self._source}: not a line of a trace: {error}") from None
+            raise RemoteProtocolError(f"{self._source}: malformed trace line: {error}") from None
 
     @property
-    def is_torn(self) -> bool:
-        """True if the pieces so far end in the middle of a line."""
+    def ends_mid_line(self) -> bool:
+        """True if the data received so far ends in the middle of a line."""
         return bool(self._rest)
 
 
@@ -150,10 +150,10 @@ class TraceReader:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._file: Any = None
-        self._lines = TraceLines(str(path))
+        self._lines = TraceDecoder(str(path))
 
     def skip(self) -> None:
-        """Skip the existing content, including a line that is just being written."""
+        """Skip to the end of the trace file, also discarding a partially written last line."""
         if self._open():
             self._file.seek(0, os.SEEK_END)
             self._lines.starts_mid_line = True
@@ -170,9 +170,9 @@ class TraceReader:
         return self._lines.feed(self._file.read(1 << 20) or b"")
 
     @property
-    def is_torn(self) -> bool:
+    def ends_mid_line(self) -> bool:
         """True if the content read so far ends in the middle of a line."""
-        return self._lines.is_torn
+        return self._lines.ends_mid_line
 
     def close(self) -> None:
         if self._file is not None:

@@ -1,30 +1,32 @@
-"""A node's sockets: TLS with frames for streams, UDP for datagrams.
+"""A live node's network transport: framed TLS connections for streams, and UDP for datagrams.
 
     A ── link (B, heartbeat) ──> connection ──> B: hello(A, heartbeat), frame, frame, …
     A ── link (B, consensus) ──> another connection
 
-There is one connection per peer, channel and direction, opened when there is something to send, so
-that a large message never delays a heartbeat. Both ends first send a hello with their name and
-certificates. A joiner has no certificate yet, so nobody could connect to it and verify it. It gets
-its answers on the connection that it opened, under an address that exists only for this connection
+There is one connection per peer, channel and direction, opened on demand, so that a large message
+never delays a heartbeat. Both ends first send a hello with their name and certificates. A joining
+node ("joiner") has no certificate yet, so peers could not verify a connection to it. It receives
+responses on the connection that it opened, under an address that exists only for this connection
 ("w1?4f9a02c1").
-Faults are applied to outgoing frames (`live/faults.py`), except on a host, whose kernel applies
-them. There, gossip travels as in Docker: in UDP signed with a shared key, and on a TCP port of its
-own. A stream breaks when its data hasn't been acknowledged for its channel's timeout.
+
+Faults are applied to outgoing frames (`faults.py`), except in a host container, where the kernel
+applies them. There, gossip is sent as in Docker: over UDP, signed with a shared key, and on a
+separate TCP port. A stream breaks when its data hasn't been acknowledged within its channel's
+timeout.
 
 Invariants:
-    I1. Both ends of a stream have certificates of the same root. The exception are joiners'
-        connections, on which this node sends only answers about certificates.
+    I1. Both ends of a stream have certificates from the same root CA. The exception is a joiner's
+        connection, on which this node sends only CA responses.
     I2. A peer's new connection for a channel replaces the old one: frames of a broken stream never
         arrive after those of the next.
-    I3. This module checks only the framing of received data; a wrong frame ends the connection and
-        nothing else.
-    I4. A name alone proves nothing. Messages to a member go to its known address, and only if the
-        peer there has a certificate of our root; answers to a joiner go to the connection that sent
-        the request.
+    I3. This module checks only the framing of received data; an invalid frame closes its connection
+        and has no other effect.
+    I4. Names are not trusted. Messages to a member go to its known address, and only if the peer
+        there has a certificate from our root CA; responses to a joiner go to the connection that
+        sent the request.
 
-Not here: order and limits (`live/link.py`), certificates (`live/tls.py`), the
-number of connections (`live/admission.py`).
+Ordering and queue limits are implemented in `link.py`, certificates in `tls.py`, and connection
+limits in `admission.py`.
 """
 
 from __future__ import annotations
@@ -41,37 +43,47 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
 from simswarm.swarm.gossip.agent import GossipMessage
-from simswarm.swarm.pki.certificates import MANAGER, ROLE_UNITS, has_leaf
+from simswarm.swarm.pki.certificates import MANAGER, ROLE_UNITS, has_leaf_certificate
 from simswarm.swarm.wire.ca import FromCA, ToCA
-from simswarm.swarm.wire.codec import tag_of, tags
+from simswarm.swarm.wire.codec import peek_tag, tags
 from simswarm.worlds.live.admission import (
     BACKLOG,
     RETRY_SECONDS,
     Admission,
-    Pending,
-    limits_for,
-    open_files_limit,
+    PendingConnection,
+    compute_connection_limits,
+    get_open_files_limit,
     set_nodelay,
 )
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.faults import HEALTHY, LinkTable, datagram_copies, datagram_delay
+from simswarm.worlds.live.faults import (
+    HEALTHY,
+    LinkTable,
+    draw_datagram_copies,
+    sample_datagram_delay,
+)
 from simswarm.worlds.live.framing import (
-    JOINER_MARK,
-    MAX_ANSWER_BYTES,
+    JOINER_SEPARATOR,
     MAX_DATAGRAM_BYTES,
     MAX_FRAME_BYTES,
-    MAX_UNPROVEN_BYTES,
+    MAX_JOIN_RESPONSE_BYTES,
+    MAX_UNAUTHENTICATED_BYTES,
     MAX_WORKER_BYTES,
     datagram,
-    framed,
+    decode_datagram,
+    decode_hello,
+    encode_frame,
     hello,
-    read_datagram,
     read_frame,
-    read_hello,
 )
-from simswarm.worlds.live.link import Carrier, Link
-from simswarm.worlds.live.sharedkey import Endpoint, connection_proof
-from simswarm.worlds.live.tls import JOINERS_PORT, Accepted, TLSContexts, peer_certificate
+from simswarm.worlds.live.link import FrameCarrier, Link
+from simswarm.worlds.live.sharedkey import Endpoint, compute_connection_proof
+from simswarm.worlds.live.tls import (
+    JOINERS_PORT,
+    TLSContexts,
+    TLSServerConnection,
+    get_peer_certificate,
+)
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT
@@ -79,29 +91,31 @@ from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT
 LOOPBACK = "127.0.0.1"
 CONNECT_SECONDS = 3.0
 CONNECT_ATTEMPTS = 3
-"""A busy node may reset a connection before the peer could identify itself."""
-STRANGER_SECONDS = 0.1
-"""Pause between two requests of a peer without a certificate that doesn't know the shared key."""
+"""The number of attempts; a busy node may reset a connection before it authenticates."""
+UNTRUSTED_DELAY_SECONDS = 0.1
+"""The delay between requests from a peer with neither a certificate nor the shared key."""
 PORT_ATTEMPTS = 200
 REORDER_SECONDS = 0.02
 """Extra delay of a reordered datagram."""
 
 
 class Receiver(Protocol):
-    """Receives frames and events: the node's driver."""
+    """Callbacks for received frames and connection events, implemented by the driver."""
 
-    def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
-        """Take a frame, with the certificates that the sender has presented."""
+    def on_frame_received(
+        self, source: Address, channel: Channel, frame: bytes, chain: bytes
+    ) -> None:
+        """Handle a received frame, with the certificate chain that the sender presented."""
 
-    def lost(self, target: Address, channel: Channel) -> None:
-        """Called when a stream to or from a peer broke."""
+    def on_stream_lost(self, target: Address, channel: Channel) -> None:
+        """Handle a broken stream to or from a peer."""
 
-    def dropped(self, target: Address, frame: bytes, why: str) -> None:
-        """Called when a frame was lost, for the trace."""
+    def on_frame_dropped(self, target: Address, frame: bytes, reason: str) -> None:
+        """Record in the trace that an outgoing frame was dropped."""
 
 
 class Transport:
-    """All sockets of one node."""
+    """Sends and receives one node's frames, and owns all its sockets."""
 
     def __init__(
         self,
@@ -111,8 +125,11 @@ class Transport:
         key: bytes = b"",
         gossip_port: int = 0,
     ) -> None:
-        """`key` is the secret that the processes of this swarm share. `gossip_port` is that of all
-        nodes' streams of gossip; 0 unless the node is on a host."""
+        """Create a transport that is not listening yet.
+
+        `key` is the secret shared by the processes of this swarm. `gossip_port` is the TCP port
+        that all nodes use for gossip, or 0 if the node does not run in a host container.
+        """
         self._gossip_port = gossip_port
         self._started_at = time.monotonic_ns()
         self._carriers: dict[tuple[Address, Channel], _PeerCarrier] = {}
@@ -122,13 +139,13 @@ class Transport:
         self.endpoints: dict[Address, Endpoint] = {}
         self.tls = TLSContexts()
         self._key = key
-        self._admission = Admission(key, limits_for(open_files_limit()))
-        self._joiners: dict[Address, Accepted] = {}
+        self._admission = Admission(key, compute_connection_limits(get_open_files_limit()))
+        self._joiners: dict[Address, TLSServerConnection] = {}
         """Connections of joiners, by the addresses that were created for them."""
         self._faults: dict[Address, LinkFault] = {}
         self._links: dict[tuple[Address, Channel], Link] = {}
-        self._incoming: dict[tuple[str, Channel], tuple[Address, Accepted]] = {}
-        """By the node id in the certificate. The name is what the peer calls itself."""
+        self._incoming: dict[tuple[str, Channel], tuple[Address, TLSServerConnection]] = {}
+        """Incoming connections and their peers' self-reported names, by node ID and channel."""
         self._datagrams: asyncio.DatagramTransport | None = None
         self._closed = False
 
@@ -143,26 +160,30 @@ class Transport:
         loop = asyncio.get_running_loop()
         for _ in range(1 if port else PORT_ATTEMPTS):
             with contextlib.ExitStack() as opened, contextlib.suppress(OSError, OverflowError):
-                members = opened.enter_context(_listen(host, port))
+                members = opened.enter_context(_create_listening_socket(host, port))
                 chosen: int = members.getsockname()[1]
-                joiners = opened.enter_context(_listen(host, chosen + JOINERS_PORT))
+                joiners = opened.enter_context(
+                    _create_listening_socket(host, chosen + JOINERS_PORT)
+                )
                 gossip = None
                 if self._gossip_port:
-                    gossip = opened.enter_context(_listen(host, self._gossip_port))
+                    gossip = opened.enter_context(_create_listening_socket(host, self._gossip_port))
                 self._datagrams, _ = await loop.create_datagram_endpoint(
-                    self._protocol, local_addr=(host, chosen)
+                    self._create_datagram_protocol, local_addr=(host, chosen)
                 )
                 opened.pop_all()
-                self._admission.listen(members, self._serve_member)
-                self._admission.listen(joiners, self._serve_joiner)
+                self._admission.listen(members, self._serve_member_connection)
+                self._admission.listen(joiners, self._serve_joining_node)
                 if gossip is not None:
-                    self._admission.listen(gossip, self._serve_member)
+                    self._admission.listen(gossip, self._serve_member_connection)
                 self.endpoints[self.name] = (host, chosen)
                 return host, chosen
-        raise Unavailable(f"{self.name}: no free port on {host}" + (f" ({port})" if port else ""))
+        raise Unavailable(
+            f"{self.name} found no free port on {host}" + (f" ({port})" if port else "")
+        )
 
-    def _protocol(self) -> _Datagrams:
-        return _Datagrams(self._on_datagram)
+    def _create_datagram_protocol(self) -> _DatagramProtocol:
+        return _DatagramProtocol(self._on_datagram)
 
     def update_endpoints(self, endpoints: Mapping[Address, Endpoint]) -> None:
         """Store the addresses of peers; reconnect to peers that have moved."""
@@ -174,7 +195,7 @@ class Transport:
             self.endpoints[peer] = endpoint
 
     def use_certificate(self, chain: bytes, key: bytes, trust: bytes) -> None:
-        """Use these certificates from now on, and reconnect where others were presented."""
+        """Use these credentials from now on, and reconnect if the chain or the roots changed."""
         before = self.tls.chain, self.tls.trust
         self.tls.use(chain, key, trust)
         if before != (chain, trust):
@@ -183,7 +204,7 @@ class Transport:
                     link.reconnect()
 
     def apply_faults(self, table: LinkTable) -> None:
-        """Apply these link faults from now on, and no others."""
+        """Replace all faults on this node's outgoing links."""
         self._faults = dict(table)
         for link in self._links.values():
             link.wake()
@@ -192,27 +213,31 @@ class Transport:
 
     def send(self, target: Address, frame: bytes, channel: Channel) -> None:
         """Send a frame on a stream."""
-        assert channel is not Channel.DATAGRAM, "datagrams have no queue"
+        assert channel is not Channel.DATAGRAM, "expected a stream channel; use send_datagram"
         if self._closed:
             return
-        if JOINER_MARK in target and not self._may_answer(target, frame):
-            self.dropped(target, frame, "not allowed for a joiner, or the joiner is gone")
+        if JOINER_SEPARATOR in target and not self._may_send_to_joiner(target, frame):
+            self.on_frame_dropped(
+                target,
+                frame,
+                "the joining node has disconnected or may not receive this message type",
+            )
             return
         if channel is Channel.GOSSIP and self._gossip_port:
             if target in self.endpoints:
                 signed = datagram(self.name, frame, self._key, self.tls.chain)
-                self._emit(signed, self.endpoints[target])
+                self._write_datagram(signed, self.endpoints[target])
             return
         link = self._links.get((target, channel))
         if link is None:
-            link = Link(target, channel, self, self._carrier(target, channel))
+            link = Link(target, channel, self, self._create_carrier(target, channel))
             self._links[target, channel] = link
         link.push(frame)
 
-    def _may_answer(self, joiner: Address, frame: bytes) -> bool:
-        return joiner in self._joiners and tag_of(frame) in _FOR_JOINERS
+    def _may_send_to_joiner(self, joiner: Address, frame: bytes) -> bool:
+        return joiner in self._joiners and peek_tag(frame) in _FOR_JOINERS
 
-    def _carrier(self, target: Address, channel: Channel) -> Carrier:
+    def _create_carrier(self, target: Address, channel: Channel) -> FrameCarrier:
         if target == self.name:
             return _LoopbackCarrier(self, channel, self._receiver)
         if target in self._joiners:
@@ -225,34 +250,36 @@ class Transport:
         endpoint = self.endpoints.get(target)
         if self._closed or endpoint is None or len(frame) > MAX_DATAGRAM_BYTES:
             return
-        fault = self.fault(target)
+        fault = self.get_link_fault(target)
         loop = asyncio.get_running_loop()
-        copies = datagram_copies(fault, self.entropy)
+        copies = draw_datagram_copies(fault, self.entropy)
         if not copies:
-            self.dropped(target, frame, "lost")
+            self.on_frame_dropped(target, frame, "lost")
         for _ in range(copies):
-            delay = datagram_delay(fault, len(frame), self.entropy) / SECOND
+            delay = sample_datagram_delay(fault, len(frame), self.entropy) / SECOND
             if self.entropy.integer(1, MILLION) <= fault.reorder:
                 delay += REORDER_SECONDS
-            loop.call_later(delay, self._emit, datagram(self.name, frame, self._key), endpoint)
+            loop.call_later(
+                delay, self._write_datagram, datagram(self.name, frame, self._key), endpoint
+            )
 
-    def _emit(self, data: bytes, endpoint: Endpoint) -> None:
+    def _write_datagram(self, data: bytes, endpoint: Endpoint) -> None:
         if self._datagrams is not None and not self._closed:
             self._datagrams.sendto(data, endpoint)
 
     # ── callbacks of links ───────────────────────────────────────────────────────────────────
 
-    def fault(self, target: Address) -> LinkFault:
-        """Return the fault of the link to a peer."""
-        return self._faults.get(target.partition(JOINER_MARK)[0], HEALTHY)
+    def get_link_fault(self, target: Address) -> LinkFault:
+        """Return the fault currently injected on the link to a peer."""
+        return self._faults.get(target.partition(JOINER_SEPARATOR)[0], HEALTHY)
 
-    def lost(self, target: Address, channel: Channel) -> None:
+    def on_stream_lost(self, target: Address, channel: Channel) -> None:
         if not self._closed:
-            self._receiver.lost(target, channel)
+            self._receiver.on_stream_lost(target, channel)
 
-    def dropped(self, target: Address, frame: bytes, why: str) -> None:
+    def on_frame_dropped(self, target: Address, frame: bytes, reason: str) -> None:
         if not self._closed:
-            self._receiver.dropped(target, frame, why)
+            self._receiver.on_frame_dropped(target, frame, reason)
 
     async def connect(
         self, target: Address, channel: Channel
@@ -264,7 +291,7 @@ class Transport:
         """
         endpoint = self.endpoints.get(target)
         if endpoint is None:
-            raise ConnectionError(f"the address of {target} is not known")
+            raise ConnectionError(f"can't connect to {target}: its address is not known")
         host, port = endpoint
         chain = self.tls.chain
         if not chain:
@@ -274,7 +301,7 @@ class Transport:
         async with asyncio.timeout(CONNECT_SECONDS):  # TimeoutError is an OSError
             reader, writer = await self._connect(host, port)
             age = time.monotonic_ns() - self._started_at
-            writer.write(framed(hello(self.name, channel, chain, age)))
+            writer.write(encode_frame(hello(self.name, channel, chain, age)))
         if self._gossip_port:
             limit = STREAM_TIMEOUT[channel] // MILLISECOND
             connection = writer.get_extra_info("socket")
@@ -292,7 +319,7 @@ class Transport:
                 connection.setblocking(False)
                 set_nodelay(connection)
                 await loop.sock_connect(connection, (host, port))
-                name = connection_proof(self._key, connection.getsockname(), (host, port))
+                name = compute_connection_proof(self._key, connection.getsockname(), (host, port))
             except BaseException:
                 connection.close()
                 raise
@@ -304,36 +331,38 @@ class Transport:
                 if attempt == CONNECT_ATTEMPTS:
                     raise
             await asyncio.sleep(RETRY_SECONDS)
-        raise AssertionError("the last attempt returns or raises")
+        raise AssertionError("unreachable: the last connection attempt must return or raise")
 
-    def answered(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
-        """Take a manager's answer to this joiner."""
+    def deliver_response(
+        self, source: Address, channel: Channel, frame: bytes, chain: bytes
+    ) -> None:
+        """Deliver a manager's response to this joining node."""
         if not self._closed:
-            self._receiver.arrived(source, channel, frame, chain)
+            self._receiver.on_frame_received(source, channel, frame, chain)
 
-    def ended(self, target: Address, channel: Channel) -> None:
-        """Break the link whose connection the peer has closed."""
+    def on_peer_closed(self, target: Address, channel: Channel) -> None:
+        """Mark an outgoing link as broken after the peer has closed its connection."""
         link = self._links.get((target, channel))
         if link is not None and not self._closed:
             link.on_broken()
 
     # ── receiving ────────────────────────────────────────────────────────────────────────────
 
-    async def _serve_member(self, pending: Pending) -> None:
+    async def _serve_member_connection(self, pending: PendingConnection) -> None:
         """Serve a peer whose certificate was verified in the handshake."""
         if self.tls.for_members is None:
             return
-        connection = Accepted(self.tls.for_members)
+        connection = TLSServerConnection(self.tls.for_members)
         key: tuple[str, Channel] | None = None
         try:
             await connection.serve(pending.connection)
-            greeting = read_hello(await read_frame(connection.reader, MAX_UNPROVEN_BYTES))
-            if not has_leaf(greeting.chain, connection.certificate):
-                return  # The chain belongs to somebody else.
+            greeting = decode_hello(await read_frame(connection.reader, MAX_UNAUTHENTICATED_BYTES))
+            if not has_leaf_certificate(greeting.chain, connection.certificate):
+                return  # The chain does not match the certificate of the TLS handshake.
             pending.leave()
             name, channel = greeting.name, greeting.channel
             if self._gossip_port:
-                self._break_older_streams(name, time.monotonic_ns() - greeting.age)
+                self._close_stale_peer_connections(name, time.monotonic_ns() - greeting.age)
             node_id, unit = connection.subject
             limit = MAX_FRAME_BYTES if unit == ROLE_UNITS[MANAGER] else MAX_WORKER_BYTES
             key = (node_id, channel)
@@ -341,60 +370,62 @@ class Transport:
             self._incoming[key] = name, connection
             if before is not None:
                 before[1].abort()
-            while self._is_current(key, connection):
+            while self._is_current_connection(key, connection):
                 frame = await read_frame(connection.reader, limit)
-                if self._is_current(key, connection) and not self._closed:
-                    self._receiver.arrived(name, channel, frame, greeting.chain)
+                if self._is_current_connection(key, connection) and not self._closed:
+                    self._receiver.on_frame_received(name, channel, frame, greeting.chain)
                 # Let other connections proceed, however much this peer has sent.
                 await asyncio.sleep(0)
         except (RemoteProtocolError, asyncio.IncompleteReadError, OSError):
-            # The peer has gone or doesn't speak this protocol: the stream is over in both cases.
+            # The peer has disconnected or violated the protocol; either way, close the stream.
             pass
         finally:
             connection.abort()
-            if key is not None and self._is_current(key, connection):
+            if key is not None and self._is_current_connection(key, connection):
                 del self._incoming[key]
-                self._stream_ended(name, channel)
+                self._on_stream_ended(name, channel)
 
-    def _break_older_streams(self, peer: Address, started_at: Instant) -> None:
-        """Break the streams to a peer's last process, which a power loss has ended without a word.
+    def _close_stale_peer_connections(self, peer: Address, started_at: Instant) -> None:
+        """Close stale connections to a restarted peer, which stay half-open after a power loss.
 
-        Otherwise the first answer to the new process would be lost on them.
+        Otherwise the first response to the new process would be sent on a dead stream and lost.
         """
         for key, carrier in list(self._carriers.items()):
             if key[0] == peer and carrier.was_open_before(started_at):
                 self._links[key].on_broken()
 
-    def _is_current(self, key: tuple[str, Channel], connection: Accepted) -> bool:
+    def _is_current_connection(
+        self, key: tuple[str, Channel], connection: TLSServerConnection
+    ) -> bool:
         current = self._incoming.get(key)
         return current is not None and current[1] is connection
 
-    def _stream_ended(self, name: Address, channel: Channel) -> None:
-        """Report the end of a peer's stream, unless another node uses the same name."""
+    def _on_stream_ended(self, name: Address, channel: Channel) -> None:
+        """Report a closed incoming stream, unless a peer of the same name is still connected."""
         others = (known for (_, used), (known, _) in self._incoming.items() if used is channel)
         if name not in others:
-            self.lost(name, channel)
+            self.on_stream_lost(name, channel)
 
-    async def _serve_joiner(self, pending: Pending) -> None:
-        """Serve a peer without a certificate; certificates that it presents anyway are ignored."""
+    async def _serve_joining_node(self, pending: PendingConnection) -> None:
+        """Serve a node that is joining the swarm, ignoring any certificate that it presents."""
         if self.tls.for_joiners is None:
             return
-        connection = Accepted(self.tls.for_joiners)
+        connection = TLSServerConnection(self.tls.for_joiners)
         address = ""
         try:
             await connection.serve(pending.connection)
-            greeting = read_hello(await read_frame(connection.reader, MAX_UNPROVEN_BYTES))
-            address = f"{greeting.name}{JOINER_MARK}{self.entropy.bytes(4).hex()}"
+            greeting = decode_hello(await read_frame(connection.reader, MAX_UNAUTHENTICATED_BYTES))
+            address = f"{greeting.name}{JOINER_SEPARATOR}{self.entropy.bytes(4).hex()}"
             self._joiners[address] = connection
-            connection.write(framed(hello(self.name, greeting.channel, self.tls.chain)))
+            connection.write(encode_frame(hello(self.name, greeting.channel, self.tls.chain)))
             while True:
-                frame = await read_frame(connection.reader, MAX_UNPROVEN_BYTES)
-                if tag_of(frame) not in _FROM_JOINERS:
+                frame = await read_frame(connection.reader, MAX_UNAUTHENTICATED_BYTES)
+                if peek_tag(frame) not in _FROM_JOINERS:
                     return
                 if not self._closed:
-                    self._receiver.arrived(address, greeting.channel, frame, b"")
+                    self._receiver.on_frame_received(address, greeting.channel, frame, b"")
                 if not pending.is_expected:
-                    await asyncio.sleep(STRANGER_SECONDS)
+                    await asyncio.sleep(UNTRUSTED_DELAY_SECONDS)
         except (RemoteProtocolError, asyncio.IncompleteReadError, OSError):
             pass
         finally:
@@ -405,15 +436,17 @@ class Transport:
 
     def _on_datagram(self, data: bytes) -> None:
         with contextlib.suppress(RemoteProtocolError):
-            sender, frame = read_datagram(data, self._key)
+            sender, frame = decode_datagram(data, self._key)
             if self._closed:
                 return
             if sender.channel is Channel.GOSSIP and self._gossip_port:
-                # Anybody with the key could show these certificates, so they count for gossip only.
-                if self.tls.trust and tag_of(frame) in _GOSSIP:
-                    self._receiver.arrived(sender.name, Channel.GOSSIP, frame, sender.chain)
+                # Any holder of the key could present this chain, so it is trusted only for gossip.
+                if self.tls.trust and peek_tag(frame) in _GOSSIP:
+                    self._receiver.on_frame_received(
+                        sender.name, Channel.GOSSIP, frame, sender.chain
+                    )
             else:
-                self._receiver.arrived(sender.name, Channel.DATAGRAM, frame, b"")
+                self._receiver.on_frame_received(sender.name, Channel.DATAGRAM, frame, b"")
 
     async def close(self) -> None:
         """Close all connections; nothing is reported afterwards."""
@@ -427,12 +460,12 @@ class Transport:
             connection.abort()
 
 
-def _listen(host: str, port: int) -> socket.socket:
+def _create_listening_socket(host: str, port: int) -> socket.socket:
     return socket.create_server((host, port), backlog=BACKLOG)
 
 
 class _PeerCarrier:
-    """The carrier of a link to another node: a TCP connection, opened on demand."""
+    """Sends frames to another node over a TCP connection that is opened on demand."""
 
     def __init__(self, transport: Transport, target: Address, channel: Channel) -> None:
         self._transport = transport
@@ -442,29 +475,35 @@ class _PeerCarrier:
         self._opened_at: Instant = 0
 
     def was_open_before(self, at: Instant) -> bool:
-        """True if it has a connection that is older than this time."""
+        """Return True if the current connection was opened before time `at`."""
         return self._writer is not None and self._opened_at < at
 
-    async def carry(self, frame: bytes) -> None:
+    async def send_frame(self, frame: bytes) -> None:
         """Write a frame; wait if the peer doesn't read."""
         if self._writer is None:
             reader, writer = await self._transport.connect(self._target, self._channel)
             self._writer, self._opened_at = writer, time.monotonic_ns()
-            spawn(self._watch(reader, writer))
+            spawn(self._watch_connection(reader, writer))
         writer = self._writer
-        writer.write(framed(frame))
+        writer.write(encode_frame(frame))
         await writer.drain()
 
-    async def _watch(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Wait for the end of a connection; for a joiner, also receive the answers on it."""
+    async def _watch_connection(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Wait for the connection to close; on a joining node, also deliver its responses."""
         with contextlib.suppress(OSError, asyncio.IncompleteReadError, RemoteProtocolError):
-            greeting = read_hello(await read_frame(reader, MAX_UNPROVEN_BYTES))
-            chain = greeting.chain if has_leaf(greeting.chain, peer_certificate(writer)) else b""
+            greeting = decode_hello(await read_frame(reader, MAX_UNAUTHENTICATED_BYTES))
+            chain = (
+                greeting.chain
+                if has_leaf_certificate(greeting.chain, get_peer_certificate(writer))
+                else b""
+            )
             while True:
-                frame = await read_frame(reader, MAX_ANSWER_BYTES)
-                self._transport.answered(self._target, self._channel, frame, chain)
+                frame = await read_frame(reader, MAX_JOIN_RESPONSE_BYTES)
+                self._transport.deliver_response(self._target, self._channel, frame, chain)
         if self._writer is writer:
-            self._transport.ended(self._target, self._channel)
+            self._transport.on_peer_closed(self._target, self._channel)
 
     def finish(self) -> None:
         """Close the connection after everything was sent; the next frame opens a new one."""
@@ -479,34 +518,34 @@ class _PeerCarrier:
 
 
 class _JoinerCarrier:
-    """The carrier of a link to a joiner: the connection that the joiner opened."""
+    """Sends frames to a joining node over the connection which that node opened."""
 
-    def __init__(self, connection: Accepted) -> None:
+    def __init__(self, connection: TLSServerConnection) -> None:
         self._connection = connection
 
-    async def carry(self, frame: bytes) -> None:
-        """Write a frame; a joiner that doesn't read loses its connection."""
-        self._connection.write(framed(frame))
+    async def send_frame(self, frame: bytes) -> None:
+        """Write a frame; abort the connection if the joining node has stopped reading."""
+        self._connection.write(encode_frame(frame))
 
     def finish(self) -> None:
-        """Do nothing: the joiner ends the connection."""
+        """Do nothing, because the joining node is responsible for closing the connection."""
 
     def close(self) -> None:
         self._connection.abort()
 
 
 class _LoopbackCarrier:
-    """The carrier of a node's link to itself."""
+    """Delivers the frames that a node sends to itself, without using a socket."""
 
     def __init__(self, transport: Transport, channel: Channel, receiver: Receiver) -> None:
         self._transport = transport
         self._channel = channel
         self._receiver = receiver
 
-    async def carry(self, frame: bytes) -> None:
-        """Deliver a frame, never within the step that sent it: links run in their own tasks."""
+    async def send_frame(self, frame: bytes) -> None:
+        """Deliver a frame to this node itself, after the step that sent the frame has finished."""
         own = self._transport
-        self._receiver.arrived(own.name, self._channel, frame, own.tls.chain)
+        self._receiver.on_frame_received(own.name, self._channel, frame, own.tls.chain)
 
     def finish(self) -> None:
         """Do nothing: there is no connection."""
@@ -515,8 +554,8 @@ class _LoopbackCarrier:
         """Do nothing: there is no connection."""
 
 
-class _Datagrams(asyncio.DatagramProtocol):
-    """Passes datagrams on; UDP errors (a port on which nobody listens) count as losses."""
+class _DatagramProtocol(asyncio.DatagramProtocol):
+    """Forwards datagrams to a handler; UDP errors, such as a closed port, count as losses."""
 
     def __init__(self, handler: Callable[[bytes], None]) -> None:
         self._handler = handler

@@ -1,13 +1,13 @@
-"""Records the Raft activity of a manager in a live run, so that the supervisor can check it.
+"""Record the Raft activity of a manager in a live run, so that the supervisor can check it.
 
     Node.step ──> effects ──┬──> driver
-                            └──> RaftSeen: booted(records) · wrote(mode, records) · stepped(…)
+                            └──> RaftActivity: booted(records) · wrote(mode, records) · stepped(…)
 
 In a simulation, checkers read these facts from the manager in memory. Here they go to the trace
-file; `check/raft/safety.py` checks both. A `RaftStepped` is recorded only when it differs from the
-last one.
+file; `check/raft/safety.py` checks both. A `RaftStepEvent` is recorded only when it differs from
+the previous one.
 
-Not here: the entries that managers apply (`traces.py`), the checks (`check/`).
+Applied entries are recorded in `traces.py`, and the checks are implemented in `check/`.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ from simswarm.swarm.node import Node
 from simswarm.swarm.raft import Index, RaftID, Role, Term
 
 
-class RaftBooted(Value, frozen=True, tag="booted"):
-    """A manager has started with these records from its log file."""
+class RaftBootEvent(Value, frozen=True, tag="booted"):
+    """An event: a manager has started, and recovered these records from its write-ahead log."""
 
     records: tuple[bytes, ...]
     raft_id: RaftID = 0
-    """Its id in the group: a machine that rejoins the group gets a new one."""
+    """The manager's Raft ID. A node that rejoins the Raft group gets a new ID."""
 
 
-class RaftWrote(Value, frozen=True, tag="wrote"):
-    """A manager has requested to write these records to its log file."""
+class RaftWriteEvent(Value, frozen=True, tag="wrote"):
+    """An event: a manager has requested a write of these records to its write-ahead log."""
 
     mode: WriteMode
     records: tuple[bytes, ...]
 
 
-class RaftStepped(Value, frozen=True, tag="stepped"):
+class RaftStepEvent(Value, frozen=True, tag="stepped"):
     """A manager's Raft state after a step."""
 
     committed: Index
@@ -47,65 +47,67 @@ class RaftStepped(Value, frozen=True, tag="stepped"):
     term: Term
 
 
-RaftSeen = RaftBooted | RaftWrote | RaftStepped
+RaftActivity = RaftBootEvent | RaftWriteEvent | RaftStepEvent
 
 
-class WatchedNode:
+class RaftRecordingNode:
     """A wrapper that records a node's Raft activity while the node is a manager."""
 
     def __init__(
-        self, node: Node, sink: Callable[[RaftSeen], None], started: Callable[[Manager], None]
+        self, node: Node, sink: Callable[[RaftActivity], None], started: Callable[[Manager], None]
     ) -> None:
         self.node = node
         self._sink = sink
         self._started = started
-        self._last: RaftStepped | None = None
+        self._last: RaftStepEvent | None = None
         self._manager: Manager | None = None
 
     def step(self, input: Input, now: Now) -> list[Effect]:
-        """Let the node take a step, and record what its manager did."""
+        """Run one step of the node, and record its manager's Raft activity."""
         effects = self.node.step(input, now)
         self.observe(effects)
         return effects
 
     def observe(self, effects: list[Effect]) -> None:
-        """Record what the manager did in a step."""
+        """Record the manager's start, log writes and Raft state changes during a step."""
         manager = self.node.manager
         if manager is not self._manager:
             self._manager = manager
             if manager is not None:
                 self._started(manager)
                 replica = manager.replica
-                self._sink(RaftBooted(replica.consensus.recovered, replica.consensus.raw.raft.id))
+                self._sink(
+                    RaftBootEvent(replica.consensus.recovered, replica.consensus.raw.raft.id)
+                )
         if manager is None:
             return
         for effect in effects:
             if isinstance(effect, Write):
-                write = manager.replica.consensus.wal.plaintext(effect)
+                write = manager.replica.consensus.wal.get_plaintext_write(effect)
                 if write is not None:
-                    self._sink(RaftWrote(write.mode, write.records))
+                    self._sink(RaftWriteEvent(write.mode, write.records))
         if manager.replica.consensus.wal.is_deferring:
             return  # A leader's snapshot is being written to disk; the log will begin after it.
         raft = manager.replica.consensus.raw.raft
-        stepped = RaftStepped(raft.log.committed, raft.role, raft.term)
+        stepped = RaftStepEvent(raft.log.committed, raft.role, raft.term)
         if stepped != self._last:
             self._last = stepped
             self._sink(stepped)
 
 
-def boot_watched(
+def boot_with_raft_recording(
     config: NodeConfig,
     disk: Mapping[str, bytes],
     entropy: Entropy,
     now: Now,
-    sink: Callable[[RaftSeen], None],
-    started: Callable[[Manager], None],
-) -> tuple[WatchedNode, list[Effect]]:
-    """Boot a node and observe it from its first effect on.
+    sink: Callable[[RaftActivity], None],
+    on_manager_started: Callable[[Manager], None],
+) -> tuple[RaftRecordingNode, list[Effect]]:
+    """Boot a node, wrapped so that all of its Raft activity is reported to `sink`.
 
-    `started` is called with each manager that the node starts.
+    `on_manager_started` is called with each manager that the node starts.
     """
     node, effects = Node.boot(config, disk, entropy, now)
-    watched = WatchedNode(node, sink, started)
+    watched = RaftRecordingNode(node, sink, on_manager_started)
     watched.observe(effects)
     return watched, effects

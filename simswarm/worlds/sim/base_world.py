@@ -1,9 +1,9 @@
-"""The methods that a simulated and a live world share.
+"""The base class of simulated and live worlds: node control, client calls and network faults.
 
-Both run callbacks on a `SimEnvironment` and keep the trace in a `Recorder`. A subclass boots and
-ends the nodes, and applies the network faults.
+Both kinds of world run callbacks on a `SimEnvironment` and store the trace in a `Recorder`. A
+subclass starts and stops the nodes, and applies the network faults.
 
-Not here: simulated machines (`world.py`), processes (`live/supervisor/world.py`).
+The subclasses are in `world.py` (simulated machines) and `live/supervisor/world.py` (processes).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from simswarm.worlds.sim.network.faults import (
     LinkKind,
     NetworkFaults,
 )
-from simswarm.worlds.sim.network.kinds import kind_tags
+from simswarm.worlds.sim.network.kinds import get_message_tags
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder
 
@@ -40,7 +40,7 @@ AnyMachine = TypeVar("AnyMachine", bound=Machine)
 
 @dataclass(eq=False, repr=False)
 class BaseWorld(Generic[AnyMachine]):
-    """Nodes, their clients, and the faults of their network."""
+    """A set of nodes, with methods to control them, call them and inject network faults."""
 
     env: SimEnvironment
     _recorder: Recorder
@@ -48,39 +48,40 @@ class BaseWorld(Generic[AnyMachine]):
     _calls: Calls
     _digest: Digest
     hosts: dict[str, AnyMachine] = field(default_factory=dict, init=False)
-    own_boot_time: Duration | None = field(default=None, init=False)
-    """The time that a real machine is expected to take from `boot` until its node is up. None if
-    there are no real machines."""
+    expected_boot_duration: Duration | None = field(default=None, init=False)
+    """The expected boot duration of a real machine, from the call to `boot` until its node is up.
+    None if the world has no real machines.
+    """
     _islands: tuple[str, ...] = field(default=(), init=False)
 
     @property
     def now(self) -> Instant:
-        """The time of `env`, in nanoseconds."""
+        """The current time of the simulation kernel, in nanoseconds."""
         return self.env.now
 
     @property
     def origin(self) -> Instant:
-        """The time of `env` at t = 0, which must be marked already."""
+        """The time of `env` that corresponds to t = 0. `mark_origin` must have been called."""
         origin = self._recorder.origin
-        assert origin is not None, "t = 0 has not been marked yet"
+        assert origin is not None, "the time origin (t = 0) has not been set yet"
         return origin
 
     @property
     def t(self) -> Instant:
-        """Nanoseconds since t = 0."""
+        """The time elapsed since the start of the scenario (t = 0), in nanoseconds."""
         return self.env.now - self.origin
 
     def mark_origin(self) -> None:
-        """Set the current time as t = 0, because the swarm is up."""
+        """Define the current time as t = 0, the moment at which the swarm is up."""
         self._recorder.mark_origin()
 
     def move_origin(self, delay: Duration) -> None:
-        """Move t = 0 to a later time. Observers must correct the times that they have kept."""
+        """Move t = 0 later by `delay`. Observers must adjust any timestamps they have stored."""
         self._recorder.move_origin(delay)
 
     @property
     def trace(self) -> Sequence[TraceRecord]:
-        """The records so far; empty before t = 0 is marked."""
+        """The trace records collected so far; empty until `mark_origin` has been called."""
         return self._recorder.records
 
     @property
@@ -95,7 +96,7 @@ class BaseWorld(Generic[AnyMachine]):
 
     @property
     def checkpoints(self) -> list[Checkpoint]:
-        """The digest's checkpoints, one every 256 steps."""
+        """The intermediate hashes of the execution digest, taken every 256 steps."""
         return self._digest.checkpoints
 
     def observe(self, node: str, kind: str, **fields: Field) -> None:
@@ -115,54 +116,57 @@ class BaseWorld(Generic[AnyMachine]):
         """
         host = self.hosts.get(name)
         if host is None:
-            raise NotFound(f"no node {name} in this world")
+            raise NotFound(f"no node {name} exists")
         return host
 
     def add(self, config: NodeConfig) -> AnyMachine:
-        """Add a machine that is switched off."""
+        """Add a machine in the powered-off state."""
         raise NotImplementedError
 
     def boot(self, name: str) -> bool:
-        """Switch a machine on; False if it is up already."""
+        """Boot a machine. Return False if it is already up."""
         raise NotImplementedError
 
     def begin_boot(self, name: str, at_least: Duration) -> None:
-        """Announce that `boot` is about to start a machine that was off, and that its node isn't
-        due for this time yet. Only real machines care: others are up at once."""
+        """Announce that `boot` is about to start a machine that was powered off.
+
+        The node must not come up earlier than `at_least` from now. This matters only for real
+        machines, because other machines boot instantly.
+        """
 
     def is_booting(self, name: str) -> bool:
-        """True from `begin_boot` until the node of a real machine is up."""
+        """Return True between `begin_boot` and the time a real machine's node is up."""
         return False
 
     def is_stopping(self, name: str) -> bool:
-        """True while a node that was asked to shut down still runs."""
+        """Return True if the node was asked to shut down and is still running."""
         return False
 
-    def _use(self, config: NodeConfig) -> None:
-        """Use this configuration for a machine's next boots."""
+    def _set_config(self, config: NodeConfig) -> None:
+        """Store the configuration that a machine uses from its next boot on."""
         raise NotImplementedError
 
     def add_machine(self, config: NodeConfig) -> AnyMachine:
-        """Add a machine and switch it on."""
+        """Add a machine and boot it."""
         host = self.add(config)
         self.boot(config.name)
         return host
 
     def reinstall(self, config: NodeConfig) -> None:
-        """Switch on a machine that has lost its disk, with a new configuration."""
-        self._use(config)
+        """Boot a machine that has lost its disk, with a new configuration."""
+        self._set_config(config)
         self.boot(config.name)
 
     def configure_rejoin(self, name: str, managers: Sequence[str], token: str) -> None:
-        """Configure how a machine joins by itself if it ever boots with an empty disk."""
-        self._use(with_managers(self.host(name).config, tuple(managers), token))
+        """Set the managers and join token that a machine uses if it boots with an empty disk."""
+        self._set_config(with_managers(self.host(name).config, tuple(managers), token))
 
     def restart(self, name: str) -> bool:
-        """The same as `boot`."""
+        """Boot a machine again; equivalent to `boot`."""
         return self.boot(name)
 
     def pause(self, name: str) -> bool:
-        """Suspend a node's process; its containers keep running. False if it is down or paused."""
+        """Suspend a node's process but not its containers. Return False if it is down or paused."""
         host = self.host(name)
         if not host.up or host.paused:
             return False
@@ -171,7 +175,7 @@ class BaseWorld(Generic[AnyMachine]):
         return True
 
     def resume(self, name: str) -> bool:
-        """Let a paused node continue; False if it isn't paused."""
+        """Resume a paused node. Return False if it isn't paused."""
         host = self.host(name)
         if not host.paused:
             return False
@@ -182,15 +186,16 @@ class BaseWorld(Generic[AnyMachine]):
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def call(self, name: str, request: Value, on_reply: OnReply, timeout: Duration) -> int:
-        """Send a client's request to a node; returns the call's id.
+        """Send a client request to a node, and return the id of the call.
 
-        `on_reply` gets the answer once, or None if the node is down, goes down, or the time is up.
+        `on_reply` receives the response, or None if the node is down, crashes, or the call times
+        out.
         """
         return self._calls.call(self.host(name), request, on_reply, timeout)
 
-    def open_calls(self, timeout: Duration) -> tuple[int, ...]:
-        """Return the ids of the calls with this timeout that have no answer yet."""
-        return self._calls.open_with(timeout)
+    def list_pending_calls(self, timeout: Duration) -> tuple[int, ...]:
+        """Return the ids of the pending client calls that were made with the given timeout."""
+        return self._calls.list_pending_with_timeout(timeout)
 
     def cancel_call(self, id: int) -> None:
         """Cancel a call; `on_reply` won't be called."""
@@ -204,7 +209,7 @@ class BaseWorld(Generic[AnyMachine]):
         return self._faults.topology
 
     def use_topology(self, topology: PhysicalNetwork) -> None:
-        """Route messages through this network from now on."""
+        """Set the physical network topology through which messages are routed."""
         self._faults.use_topology(topology)
 
     @property
@@ -213,14 +218,14 @@ class BaseWorld(Generic[AnyMachine]):
         return tuple(self._faults.switched_off)
 
     def set_power(self, switch: str, *, is_on: bool) -> None:
-        """Switch a switch, or that of a rack, on or off, unless it is already."""
+        """Power a switch or a rack's switch on or off, unless it is already in that state."""
         if is_on == (switch in self.switched_off):
             self._faults.set_power(switch, is_on=is_on)
             self.observe("", "switch.restart" if is_on else "switch.crash", targets=(switch,))
 
     def observe_routes(self) -> None:
-        """Record the groups of nodes without a physical route between them, if they changed."""
-        islands = self._faults.islands() if self.topology.links else []
+        """Add a trace record if the topology has split into different disconnected node groups."""
+        islands = self._faults.find_disconnected_groups() if self.topology.links else []
         groups = tuple(map(",".join, islands)) if len(islands) > 1 else ()
         if groups != self._islands:
             self._islands = groups
@@ -229,19 +234,20 @@ class BaseWorld(Generic[AnyMachine]):
     def partition(
         self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
     ) -> FaultID:
-        """Cut every link between nodes of different groups; nodes in no group reach everybody.
+        """Cut every link between nodes of different groups, and return the id of the fault.
 
-        With `only`, links of these kinds (`LINK_KINDS`).
+        Nodes that are in no group are unaffected. `only` restricts the fault to some of the
+        `LINK_KINDS`.
 
         Raises:
-            NotFound: no such node.
-            InvalidSpec: a node is in two groups.
+            NotFound: A node doesn't exist.
+            InvalidSpec: A node is in two groups.
         """
-        names = self._existing_names(*groups)
+        names = self._flatten_and_validate_names(*groups)
         fault = self._faults.partition(groups, only)
-        written = tuple(",".join(group) for group in groups)
-        fields: dict[str, Field] = {"targets": names, "groups": written, "fault": fault}
-        self.observe("", "network.partition", **fields, **_only(only))
+        group_labels = tuple(",".join(group) for group in groups)
+        fields: dict[str, Field] = {"targets": names, "groups": group_labels, "fault": fault}
+        self.observe("", "network.partition", **fields, **_build_link_kind_fields(only))
         return fault
 
     def set_link(
@@ -255,15 +261,15 @@ class BaseWorld(Generic[AnyMachine]):
     ) -> FaultID:
         """Apply a fault to the links from sources to targets, and back unless `oneway`.
 
-        With `only`, to links of these kinds (`LINK_KINDS`).
+        `only` restricts the fault to some of the `LINK_KINDS`. Returns the id of the fault.
 
         Raises:
             NotFound: no such node.
             InvalidSpec: a negative delay, or a probability outside 0 to a million.
         """
-        from_, to = _names(sources), _names(targets)
-        self._existing_names(from_, to)
-        _check_link(link)
+        from_, to = _as_name_tuple(sources), _as_name_tuple(targets)
+        self._flatten_and_validate_names(from_, to)
+        _validate_link_fault(link)
         fault = self._faults.shape(from_, to, link, oneway=oneway, only=only)
         self.observe(
             "",
@@ -278,13 +284,13 @@ class BaseWorld(Generic[AnyMachine]):
             duplicate=link.duplicate,
             reorder=link.reorder,
             bandwidth=link.bandwidth,
-            **_optional_fields(link),
-            **_only(only),
+            **_build_optional_fault_fields(link),
+            **_build_link_kind_fields(only),
         )
         return fault
 
     def heal(self, fault: FaultID | None = None) -> bool:
-        """End one network fault, or all; False if that fault isn't in force."""
+        """Heal one network fault, or all if `fault` is None. Return False if it isn't active."""
         if fault is None:
             self._faults.heal_all()
             self.observe("", "network.heal", targets=tuple(self.hosts), fault=None)
@@ -295,34 +301,34 @@ class BaseWorld(Generic[AnyMachine]):
         return ended
 
     def heal_nodes(self, names: Sequence[str]) -> None:
-        """End every network fault for the links of these nodes."""
-        targets = self._existing_names(names)
+        """Heal all network faults on the links to and from these nodes."""
+        targets = self._flatten_and_validate_names(names)
         self._faults.heal_nodes(names)
         self.observe("", "network.heal", targets=targets, fault=None)
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
-        """End every network fault between nodes of different groups."""
-        targets = self._existing_names(*groups)
+        """Heal all network faults between nodes of different groups."""
+        targets = self._flatten_and_validate_names(*groups)
         self._faults.heal_groups(groups)
-        written = tuple(",".join(group) for group in groups)
-        self.observe("", "network.heal", targets=targets, fault=None, groups=written)
+        group_labels = tuple(",".join(group) for group in groups)
+        self.observe("", "network.heal", targets=targets, fault=None, groups=group_labels)
 
     def is_cut(self, source: str, target: str) -> bool:
-        """True if no message can get from one node to another."""
+        """Return True if the control-plane link from `source` to `target` is cut."""
         return self._faults.condition(source, target).cut
 
-    def link_condition(self, source: str, target: str, kind: LinkKind) -> Condition:
-        """Return what faults and physical links do to one kind of message between two nodes."""
+    def get_link_condition(self, source: str, target: str, kind: LinkKind) -> Condition:
+        """Return the combined effect of faults and topology on one kind of link between nodes."""
         return self._faults.condition(source, target, kind)
 
     def is_overlay_blocked(self, source: str, target: str) -> bool:
-        """True if no packet of containers gets from one node to another."""
+        """Return True if no overlay network traffic can get from `source` to `target`."""
         condition = self._faults.condition(source, target, "overlay")
         fault = condition.fault
         return source != target and (condition.cut or fault.hold or fault.loss >= MILLION)
 
-    def _existing_names(self, *groups: Sequence[str]) -> tuple[str, ...]:
-        """Return the names in all groups.
+    def _flatten_and_validate_names(self, *groups: Sequence[str]) -> tuple[str, ...]:
+        """Return the node names of all groups as one sequence, and check that they exist.
 
         Raises:
             NotFound: there is no such node, rack or switch.
@@ -333,17 +339,17 @@ class BaseWorld(Generic[AnyMachine]):
         )
 
 
-def _names(names: str | Sequence[str]) -> tuple[str, ...]:
+def _as_name_tuple(names: str | Sequence[str]) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) else tuple(names)
 
 
-def _only(kinds: tuple[str, ...]) -> dict[str, Field]:
-    """Return the kinds of links for the trace, unless a fault affects all."""
+def _build_link_kind_fields(kinds: tuple[str, ...]) -> dict[str, Field]:
+    """Return the trace field `only`, or no field if the fault affects all kinds of links."""
     return {} if kinds == LINK_KINDS else {"only": kinds}
 
 
-def _optional_fields(link: LinkFault) -> dict[str, Field]:
-    """Return the fields that few link faults use, for the trace."""
+def _build_optional_fault_fields(link: LinkFault) -> dict[str, Field]:
+    """Return the trace fields for the rarely used link fault options that are set."""
     optional: dict[str, Field] = {
         "burst": link.burst,
         "hold": link.hold,
@@ -353,12 +359,12 @@ def _optional_fields(link: LinkFault) -> dict[str, Field]:
     return {name: value for name, value in optional.items() if value}
 
 
-def _check_link(link: LinkFault) -> None:
+def _validate_link_fault(link: LinkFault) -> None:
     if min(link.latency, link.jitter, link.bandwidth, link.burst, link.mtu) < 0:
         raise InvalidSpec(
             "latency, jitter, bandwidth, burst and mtu of a link must not be negative"
         )
-    kind_tags(link.drop)
-    for chance in (link.loss, link.duplicate, link.reorder):
-        if not 0 <= chance <= MILLION:
+    get_message_tags(link.drop)  # Raises InvalidSpec for an unknown message type.
+    for probability in (link.loss, link.duplicate, link.reorder):
+        if not 0 <= probability <= MILLION:
             raise InvalidSpec("a probability must be between 0 and 1,000,000 parts per million")

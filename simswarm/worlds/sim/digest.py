@@ -2,7 +2,7 @@
 
 Every step adds (time, node, the input, the messages, writes and replies, the engine commands) to
 one SHA-256. Two kinds of effects are left out: observations, so that neither the trace level nor a
-new observation changes a digest; and the setting of timers, because a timer shows when it fires. A
+new observation changes a digest; and the setting of timers, which are hashed when they fire. A
 checkpoint of the hash is kept every `INTERVAL` steps, so that the first different step of two runs
 can be found without storing all steps:
 
@@ -14,7 +14,7 @@ Invariants:
     I2. The bytes of each step are delimited: they are one MessagePack value.
 
 Source: madsim, which compares a log of random draws with a second run; here it is a log of steps.
-Not here: the digest of the trace (`recorder.py`).
+The separate digest of the trace is computed in `recorder.py`.
 """
 
 from __future__ import annotations
@@ -31,30 +31,32 @@ from simswarm.swarm.base.values import Value
 
 _encode = msgspec.msgpack.Encoder().encode
 INTERVAL = 256
-"""Number of steps between checkpoints."""
+"""The number of simulation steps between two checkpoints of the execution digest."""
 _PREFIX = 8
 """Number of bytes of the hash in a checkpoint."""
 _UNHASHED: frozenset[type] = frozenset((SetTimer, CancelTimer, Observe))
-"""Effects that the digest covers elsewhere (a timer when it fires) or must not contain."""
+"""Effect types that are excluded from the execution digest. Timers are hashed when they fire
+instead.
+"""
 
 Checkpoint = tuple[int, bytes]
-"""A number of steps, and the first bytes of the hash over them."""
+"""An intermediate digest: the number of steps so far, and a prefix of their hash."""
 
 
 class StepRecord(Value, frozen=True):
-    """A readable description of one step, for finding a difference."""
+    """A human-readable description of one step, used to find where two runs diverge."""
 
     number: int
     """The first step of a world has number 1."""
     t: Instant
     """Simulated time of the kernel."""
     node: str
-    given: str
+    input: str
     effects: tuple[str, ...]
 
 
 class Digest:
-    """The digest of a world's steps so far."""
+    """A running hash of all simulation steps, used to verify that runs are deterministic."""
 
     def __init__(self, record_steps: tuple[int, int] | None = None, *, hashes: bool = True) -> None:
         self.hashes = hashes
@@ -67,7 +69,7 @@ class Digest:
         """The steps of the requested window, including its first and last step."""
 
     def add(self, step: object) -> bool:
-        """Add a step of immutable values; True if it must be described as well."""
+        """Hash an immutable value as one step; return True if the step must also be recorded."""
         self.steps += 1
         if not self.hashes:
             return False
@@ -76,40 +78,44 @@ class Digest:
             self.checkpoints.append((self.steps, self._hash.digest()[:_PREFIX]))
         return self._first <= self.steps <= self._last
 
-    def add_step(self, t: Instant, node: int, given: Input | str, effects: list[Effect]) -> bool:
-        """Add a node's step, like `add`."""
+    def add_step(self, t: Instant, node: int, input: Input | str, effects: list[Effect]) -> bool:
+        """Hash a node's input and effects; return True if the step must also be recorded."""
         hashed = [effect for effect in effects if type(effect) not in _UNHASHED]
-        return self.add((t, node, given, hashed))
+        return self.add((t, node, input, hashed))
 
     @property
     def value(self) -> str:
-        """The digest as results show it; empty if nothing is hashed."""
+        """The digest as a `sha256:…` string, or an empty string if hashing is disabled."""
         return "sha256:" + self._hash.hexdigest() if self.hashes else ""
 
 
-def differing_interval(
-    one: Sequence[Checkpoint], other: Sequence[Checkpoint]
+def find_divergence_interval(
+    left: Sequence[Checkpoint], right: Sequence[Checkpoint]
 ) -> tuple[int, int] | None:
     """Return the range of steps (first, last) in which two runs begin to differ.
 
-    Compares the checkpoints that both runs have. None if these are equal; then any difference comes
-    after them.
+    Only the checkpoints that both runs have are compared. If these are all equal, return None: any
+    difference comes after them.
     """
-    common = min(len(one), len(other))
+    common = min(len(left), len(right))
     # Once a checkpoint differs, all later ones do.
-    same = bisect_left(range(common), True, key=lambda index: one[index] != other[index])
-    return None if same == common else (same * INTERVAL + 1, (same + 1) * INTERVAL)
+    equal_count = bisect_left(range(common), True, key=lambda index: left[index] != right[index])
+    return (
+        None
+        if equal_count == common
+        else (equal_count * INTERVAL + 1, (equal_count + 1) * INTERVAL)
+    )
 
 
-def first_difference(one: Sequence[StepRecord], other: Sequence[StepRecord]) -> int | None:
-    """Return the number of the first step in which two recorded windows differ, or None.
+def first_difference(left: Sequence[StepRecord], right: Sequence[StepRecord]) -> int | None:
+    """Return the number of the first step that differs between two recordings, or None.
 
     If one window is shorter, it differs at its end.
     """
-    for mine, theirs in zip(one, other, strict=False):
-        if mine != theirs:
-            return mine.number
-    if len(one) != len(other):
-        shorter, longer = sorted((one, other), key=len)
+    for left_step, right_step in zip(left, right, strict=False):
+        if left_step != right_step:
+            return left_step.number
+    if len(left) != len(right):
+        shorter, longer = sorted((left, right), key=len)
         return longer[len(shorter)].number
     return None

@@ -14,7 +14,7 @@ Invariants:
         computed with `decimal`, whose functions are correctly rounded in software, never with libm.
     I2. A larger integer never gives a shorter duration.
 
-Not here: the source of the integers is `Draws` below, with a named `Entropy` stream.
+The uniform integers come from `Draws`, which reads a named `Entropy` stream.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from simswarm.swarm.base.time import Duration, format_duration
 from simswarm.swarm.base.values import Value
 
 U32 = 1 << 32
-"""Draws are uniform in [0, U32)."""
+"""The exclusive upper bound of the random 32-bit integers that samplers consume."""
 MILLION = 1_000_000
 """Probabilities are integers in parts per million."""
 _CELLS = 256
@@ -55,7 +55,7 @@ _NORMAL = (
 # fmt: on
 """Quantiles of the standard normal distribution in millionths, at 128/256 … 255/256 and 0.9995."""
 _NORMAL_P99 = 2_326_348
-"""Its 99 % quantile in millionths."""
+"""The 99 % quantile of the standard normal distribution, in millionths."""
 
 
 class Fixed(Value, frozen=True, tag="fixed"):
@@ -65,21 +65,21 @@ class Fixed(Value, frozen=True, tag="fixed"):
 
 
 class Uniform(Value, frozen=True, tag="uniform"):
-    """Uniform between `low` and `high`."""
+    """A duration that is uniformly distributed between `low` and `high`."""
 
     low: Duration
     high: Duration
 
 
 class Quantiles(Value, frozen=True, tag="quantiles"):
-    """Log-normal, specified by its median and its 99 % quantile."""
+    """A log-normally distributed duration, specified by its median and its 99 % quantile."""
 
     p50: Duration
     p99: Duration
 
 
 class Exponential(Value, frozen=True, tag="exponential"):
-    """`minimum` plus an exponentially distributed duration with this mean."""
+    """A shifted exponential distribution of durations: `minimum` plus a random part."""
 
     mean: Duration
     minimum: Duration = 0
@@ -88,8 +88,8 @@ class Exponential(Value, frozen=True, tag="exponential"):
 Distribution = Fixed | Uniform | Quantiles | Exponential
 
 
-def in_words(distribution: Distribution) -> str:
-    """Format a distribution for the trace: `20ms`, `20ms..50ms`, …"""
+def format_distribution(distribution: Distribution) -> str:
+    """Format a distribution for the trace, for example as `20ms` or `20ms..50ms`."""
     match distribution:
         case Fixed(value):
             return format_duration(value)
@@ -107,10 +107,10 @@ class Sampler(Protocol):
     minimum: Duration
     """The shortest possible duration."""
     constant: bool
-    """True if it always returns `minimum`, so that no draw is needed."""
+    """True if the sampler always returns `minimum`, and therefore needs no random number."""
 
     def at(self, u: int) -> Duration:
-        """Return the duration for a uniform integer in [0, U32)."""
+        """Map a uniform random integer in [0, U32) to a duration (inverse transform sampling)."""
         ...
 
 
@@ -120,7 +120,7 @@ class LinearSampler:
     __slots__ = ("_span", "constant", "minimum")
 
     def __init__(self, low: Duration, high: Duration) -> None:
-        assert 0 <= low <= high, "a duration is not negative, a range not empty"
+        assert 0 <= low <= high, "a duration range must satisfy 0 <= low <= high"
         self.minimum = low
         self.constant = low == high
         self._span = high - low + 1
@@ -135,7 +135,7 @@ class TableSampler:
     __slots__ = ("_cells", "constant", "minimum")
 
     def __init__(self, table: tuple[Duration, ...]) -> None:
-        assert len(table) == _CELLS + 1, "one point more than cells"
+        assert len(table) == _CELLS + 1, "the quantile table must have _CELLS + 1 entries"
         self.minimum = table[0]
         self.constant = False
         self._cells = [(low, high - low) for low, high in pairwise(table)]
@@ -158,16 +158,16 @@ def sampler(distribution: Distribution) -> Sampler:
         case Uniform(low, high):
             return LinearSampler(low, high)
         case Quantiles(p50, p99):
-            assert 0 < p50 <= p99, "the 99 % quantile is not below the median"
-            return TableSampler(_log_normal(p50, p99))
+            assert 0 < p50 <= p99, "the quantiles must satisfy 0 < p50 <= p99"
+            return TableSampler(_build_log_normal_table(p50, p99))
         case Exponential(mean, minimum):
-            assert mean > 0, "a mean is positive"
-            assert minimum >= 0, "a duration is not negative"
-            return TableSampler(_exponential(mean, minimum))
+            assert mean > 0, "the mean must be positive"
+            assert minimum >= 0, "the minimum duration must not be negative"
+            return TableSampler(_build_exponential_table(mean, minimum))
 
 
-def _log_normal(p50: Duration, p99: Duration) -> tuple[Duration, ...]:
-    """x(z) = p50 · (p99/p50)^(z/z99), at the normal quantiles z."""
+def _build_log_normal_table(p50: Duration, p99: Duration) -> tuple[Duration, ...]:
+    """Return the quantile table x(z) = p50 · (p99/p50)^(z/z99), for the normal quantiles z."""
     growth = _DECIMAL.ln(_DECIMAL.divide(Decimal(p99), Decimal(p50)))
     scores = [-score for score in reversed(_NORMAL)] + list(_NORMAL[1:])
     points = []
@@ -177,8 +177,8 @@ def _log_normal(p50: Duration, p99: Duration) -> tuple[Duration, ...]:
     return tuple(points)
 
 
-def _exponential(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
-    """x(q) = minimum − mean · ln(1 − q)."""
+def _build_exponential_table(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
+    """Return the quantile table x(q) = minimum − mean · ln(1 − q)."""
     points = []
     for cell in range(_CELLS + 1):
         # The last point is the 99.95 % quantile, as for the normal distribution.
@@ -188,7 +188,7 @@ def _exponential(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
 
 
 class Draws:
-    """Uniform 32-bit integers from one entropy stream, drawn in batches for speed."""
+    """A buffered random number generator that produces uniform 32-bit integers."""
 
     __slots__ = ("_batch", "_entropy")
 
@@ -201,27 +201,30 @@ class Draws:
     def next(self) -> int:
         """Return the next integer in [0, U32)."""
         if not self._batch:
-            self._refill()
+            self._refill_random_buffer()
         return self._batch.pop()
 
     def duration(self, source: Sampler) -> Duration:
-        """Return the next duration of a distribution; a constant one takes no draw."""
+        """Draw a duration from `source`. A constant distribution consumes no random number."""
         if source.constant:
             return source.minimum
         if not self._batch:
-            self._refill()
+            self._refill_random_buffer()
         return source.at(self._batch.pop())
 
-    def _refill(self) -> None:
+    def _refill_random_buffer(self) -> None:
         self._batch += self._BATCH.unpack(self._entropy.bytes(self._BATCH.size))
 
-    def happens(self, parts: int) -> bool:
-        """Return True with this probability (parts per million)."""
+    def draw_bool(self, parts: int) -> bool:
+        """Return True with the probability `parts`, given in parts per million."""
         return parts > 0 and self.next() * MILLION < parts * U32
 
 
-def span_around(middle: Duration, deviation: Duration) -> Distribution:
-    """Return `middle` ± `deviation`, uniform, never below 0 (as in `tc netem delay`)."""
+def build_uniform_distribution(middle: Duration, deviation: Duration) -> Distribution:
+    """Return a uniform distribution over `middle` ± `deviation`, with a lower bound of 0.
+
+    This corresponds to `tc netem delay`.
+    """
     if deviation == 0:
         return Fixed(middle)
     return Uniform(max(0, middle - deviation), middle + deviation)

@@ -7,9 +7,8 @@
 Invariants:
     I1. A node's step never runs within another one: an immediate consequence of an effect becomes
         an input through the kernel's queue.
-    I2. Inputs are given in the order of their arrival. A timer that is set again or cancelled while
-        it waits in the inbox isn't given, nor is the result of a command that is cancelled
-        meanwhile.
+    I2. Inputs are delivered in order of arrival. A timer that is reset or cancelled while it waits
+        in the inbox isn't delivered, nor is the result of a command that is cancelled meanwhile.
     I3. A crash drops the node object, its timers, its inbox, and every effect that was held back or
         not yet performed; it keeps the disk as `disk.py` describes. The next boot has its own
         entropy.
@@ -17,8 +16,8 @@ Invariants:
     I5. A frame that its receiver can't decode ends the run as a bug: the network damages no bytes,
         so the wire format is wrong. The node alone would drop the frame, and a retry might hide it.
 
-Source: the rules in `base/effects.py`. Its counterpart for real nodes is `live/driver.py`. Not
-here: faults and the control of nodes (`world.py`).
+Source: the rules in `base/effects.py`. The counterpart for real nodes is `live/driver.py`. Fault
+injection and node control are implemented in `world.py`.
 """
 
 from __future__ import annotations
@@ -52,12 +51,12 @@ from simswarm.swarm.base.effects import (
     Write,
     Written,
 )
-from simswarm.swarm.base.engine import ContainerConfig, EngineOccurrence, Outcome
+from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, Outcome
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.pki.verify import verify_peer
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest, StepRecord
@@ -68,7 +67,7 @@ from simswarm.worlds.sim.machine.disk import Disk, Lose
 from simswarm.worlds.sim.machine.engine import Engine, Fate
 from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.machine.plugins import Plugins
-from simswarm.worlds.sim.machine.registry import Registry, first_image
+from simswarm.worlds.sim.machine.registry import Registry, get_initial_image
 from simswarm.worlds.sim.machine.timers import Timer, Timers
 from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
 from simswarm.worlds.sim.network.network import Network
@@ -80,23 +79,23 @@ from simswarm.worlds.sim.recorder import Fields, Recorder
 class SteppedNode(Protocol):
     """The interface of a node: `node.Node`, or a test double."""
 
-    def step(self, given: Input, now: Now) -> list[Effect]:
-        """React to one input."""
+    def step(self, input: Input, now: Now) -> list[Effect]:
+        """Process one input and return the resulting effects."""
         ...
 
 
 Boot = Callable[[NodeConfig, Mapping[str, bytes], Entropy, Now], tuple[SteppedNode, list[Effect]]]
-"""Creates a node from its disk: `Node.boot`."""
+"""A function that creates a node from its disk contents, such as `Node.boot`."""
 
 
 class Observer(Protocol):
-    """Observes a world without changing it."""
+    """Read-only callbacks for the boots, steps, crashes and trace records of a world."""
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Called after a node has booted from a disk with these contents."""
         ...
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Called after a node's step, before its effects are performed."""
         ...
 
@@ -105,7 +104,7 @@ class Observer(Protocol):
         ...
 
     def on_crash(self, host: Host) -> None:
-        """Called when a node went down: its object is gone, its disk is as the crash left it."""
+        """Called after a crash, when the node object is gone and the disk has its final state."""
         ...
 
 
@@ -113,12 +112,15 @@ class HTTPSServers(Protocol):
     """HTTPS servers outside the swarm."""
 
     def post(self, host: Host, post: Post) -> None:
-        """Send a node's request to a server; the host gets the answer with `posted`."""
+        """Send a node's HTTPS POST request to a server.
+
+        The response is delivered through `Host.on_post_response`.
+        """
         ...
 
 
 class WorldServices:
-    """Everything that the hosts of one world share."""
+    """The components shared by all simulated hosts: kernel, network, registry, recorder etc."""
 
     def __init__(self, env: SimEnvironment, entropy: Entropy, boot: Boot) -> None:
         self.env = env
@@ -143,7 +145,7 @@ class _UnreadFrame(NamedTuple):
 
 
 class _DelayedEffects(NamedTuple):
-    """The effects of a step that takes time."""
+    """The effects of a step, waiting for the node's service time to elapse."""
 
     incarnation: int
     effects: list[Effect]
@@ -153,7 +155,7 @@ _Item = _UnreadFrame | Timer | Input
 
 
 class Host:
-    """One machine: its node (while it is up), disk, clock, engine and network port."""
+    """A simulated machine, with its swarm node, disk, clock, container engine and network port."""
 
     def __init__(
         self,
@@ -175,7 +177,7 @@ class Host:
         draws = Draws(entropy.fork(f"disk/{name}"))
         self.disk = Disk(shared.env, draws, sampler(profile.fsync), self)
         engine_entropy = entropy.fork(f"engine/{name}")
-        rules = rules_of(config.description.engine_version)
+        rules = get_version_rules(config.description.engine_version)
         self.engine = Engine(
             shared.env, shared.registry, engine_entropy, self, shared.plugins, rules
         )
@@ -190,7 +192,7 @@ class Host:
         self._commands: dict[int, str] = {}
         self._inbox: deque[_Item] = deque()
         self._blocked = False
-        """Inputs have to wait: the node is paused or busy, or is about to read its inbox."""
+        """True if inputs must be queued: the node is paused, busy, or about to read its inbox."""
         self._serving = False
         self._stalled: list[Effect] = []
         self._pending_crash: tuple[int, Lose] | None = None
@@ -203,14 +205,14 @@ class Host:
         """True if the node is running or paused."""
         return self.node is not None
 
-    # ── life ─────────────────────────────────────────────────────────────────────────────────
+    # ── lifecycle ────────────────────────────────────────────────────────────────────────────
 
     def boot(self) -> None:
         """Start the node with the content of its disk."""
-        assert self.node is None, "a node that is up can't boot"
+        assert self.node is None, "can't boot a node that is already up"
         shared = self._shared
         self.boot_number += 1
-        shared.network.booted(self.port)
+        shared.network.on_node_booted(self.port)
         self.engine.machine.node = self.config.description
         self.engine.boot()
         contents = self.disk.load()
@@ -218,18 +220,20 @@ class Host:
         now = self.clock.now(shared.env.now)
         self.node, effects = shared.boot(self.config, contents, entropy, now)
         if shared.digest.add_step(shared.env.now, self.port.index, "boot", effects):
-            self._describe("boot", effects)
+            self._record_step("boot", effects)
         for observer in shared.observers:
             observer.on_boot(self, contents, effects)
         self._perform(effects)
 
     def crash(self, lose: Lose, *, silent: bool, fate: Fate = "die") -> None:
-        """End the node at once.
+        """Crash the node immediately.
 
-        `silent`: the whole host goes down, so that no peer sees its connections closed. `fate`:
-        what happens to its containers.
+        Args:
+            lose: The data that the disk loses.
+            silent: If True, the entire host goes down, so peers don't see their connections close.
+            fate: The effect of the crash on the node's containers.
         """
-        assert self.node is not None, "a node that is down can't crash"
+        assert self.node is not None, "can't crash a node that is already down"
         shared = self._shared
         self.node = None
         self._timers.drop()
@@ -237,39 +241,39 @@ class Host:
         self._commands.clear()
         for item in self._inbox:
             if isinstance(item, _UnreadFrame):
-                item.flow.consumed()
+                item.flow.on_frame_consumed()
         self._inbox.clear()
         self._stalled = []
         self._blocked = self._serving = self.paused = False
         self._pending_crash = None
         self.disk.crash(lose)
         self.engine.crash(wipe=lose == "disk", fate=fate)
-        shared.network.crashed(self.port, silent=silent)
-        shared.calls.node_lost(self.name)
+        shared.network.on_node_crashed(self.port, silent=silent)
+        shared.calls.on_node_lost(self.name)
         for observer in shared.observers:
             observer.on_crash(self)
 
     def pause(self) -> None:
-        """Stop taking inputs; they wait. Clocks, disk, engine and the network's kernel continue."""
+        """Queue inputs instead of processing them. Clocks, disk, engine and TCP keep running."""
         self.paused = self._blocked = True
 
     def resume(self) -> None:
-        """Continue with the effects that were about to be performed, then the waiting inputs."""
+        """Resume the node: perform its stalled effects, then process the queued inputs."""
         self.paused = False
-        self._shared.env.call_in(0, self._continue, self.port.incarnation)
+        self._shared.env.call_in(0, self._continue_after_pause, self.port.incarnation)
 
-    def _continue(self, incarnation: int) -> None:
-        """Perform the effects held back by a pause, then read the inbox."""
+    def _continue_after_pause(self, incarnation: int) -> None:
+        """Perform the effects that were deferred during a pause, then process the queued inputs."""
         if incarnation != self.port.incarnation or self.paused or self._serving:
             return
         stalled, self._stalled = self._stalled, []
         self._perform(stalled)
-        self._read_inbox()
+        self._process_inbox()
 
-    def _read_inbox(self) -> None:
+    def _process_inbox(self) -> None:
         self._blocked = False
         while self._inbox and not self._blocked and self.node is not None:
-            self._take(self._inbox.popleft())
+            self._process_inbox_item(self._inbox.popleft())
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
@@ -277,7 +281,7 @@ class Host:
         if self._blocked:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
-        flow.consumed()
+        flow.on_frame_consumed()
         source, verified = flow.source, flow.verified_peer
         if verified.chain is not source.chain or verified.trust is not self.port.trust:
             wall = self.wall(self._env.now)
@@ -285,30 +289,33 @@ class Host:
             flow.verified_peer = verified
         self._step(Deliver(source.name, verified.identity, frame))
 
-    def lost(self, target: str, channel: Channel) -> None:
-        self.give(PeerLost(target, channel))
+    def on_stream_lost(self, target: str, channel: Channel) -> None:
+        """Notify the node that a stream to or from a peer has broken."""
+        self.deliver_input(PeerLost(target, channel))
 
-    def written(self, write: Write, error: str | None) -> None:
-        self.give(Written(write.token, error, write.owner))
+    def on_write_completed(self, write: Write, error: str | None) -> None:
+        """Notify the node that a disk write has become durable or has failed."""
+        self.deliver_input(Written(write.token, error, write.owner))
 
     def wall(self, t: Instant) -> Instant:
         """Return the time of the node's wall clock at a simulated instant."""
         return self.clock.wall(t)
 
-    def engine_result(self, id: int, outcome: Outcome) -> None:
-        self.give(EngineResult(id, outcome, self._commands.get(id, "")))
+    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+        self.deliver_input(EngineResult(id, outcome, self._commands.get(id, "")))
 
-    def engine_event(self, occurrence: EngineOccurrence) -> None:
-        self.give(EngineEvent(occurrence))
+    def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
+        self.deliver_input(EngineEvent(occurrence))
 
-    def posted(self, posted: Posted) -> None:
-        self.give(posted)
+    def on_post_response(self, posted: Posted) -> None:
+        """Deliver the response to an HTTPS POST request to the node."""
+        self.deliver_input(posted)
 
     def call(self, call: Call) -> None:
-        self.give(call)
+        self.deliver_input(call)
 
     def cancel_call(self, id: int) -> None:
-        self.give(CallCancelled(id))
+        self.deliver_input(CallCancelled(id))
 
     def _on_timer(self, timer: Timer) -> None:
         if self._blocked:
@@ -319,22 +326,22 @@ class Host:
         self._step(timer.fired)
         self._timers.forget(timer)
 
-    def give(self, given: Input) -> None:
-        """Give the node an input, or queue it. A node that is down gets nothing."""
+    def deliver_input(self, input: Input) -> None:
+        """Deliver an input to the node; queue it if the node is blocked, drop it if it is down."""
         if self.node is None:
             return
         if self._blocked:
-            self._inbox.append(given)
+            self._inbox.append(input)
         else:
-            self._take(given)
+            self._process_inbox_item(input)
 
     @property
     def has_unread_shutdown(self) -> bool:
-        """True if the node was asked to stop, but is too slow or paused to have noticed."""
+        """True if a shutdown request is still in the inbox of a slow or paused node."""
         return any(type(item) is Shutdown for item in self._inbox)
 
-    def _take(self, item: _Item) -> None:
-        """Give the node an input, unless it was cancelled while it waited."""
+    def _process_inbox_item(self, item: _Item) -> None:
+        """Pass an inbox item to the node, unless it was cancelled while it was queued."""
         if type(item) is Written:
             self._release_held_effects(item)
             self._step(item)
@@ -352,7 +359,7 @@ class Host:
             self._step(item)
 
     def _release_held_effects(self, written: Written) -> None:
-        """Send the effects that were held back by this write."""
+        """Send the messages and replies that were waiting for this disk write to complete."""
         for effect in self._barrier.release(written.token, failed=written.error is not None):
             if type(effect) is Send:
                 self._send(effect)
@@ -361,27 +368,27 @@ class Host:
 
     # ── steps ────────────────────────────────────────────────────────────────────────────────
 
-    def _step(self, given: Input) -> None:
+    def _step(self, input: Input) -> None:
         node, shared, t = self.node, self._shared, self._env.now
-        assert node is not None, "a node that is down takes no step"
+        assert node is not None, "can't step a node that is down"
         try:
-            effects = node.step(given, self.clock.now(t))
+            effects = node.step(input, self.clock.now(t))
         except Exception as error:
-            error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
+            error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {input!r:.500}")
             raise
-        if shared.digest.add_step(t, self.port.index, given, effects):
-            self._describe(given, effects)
+        if shared.digest.add_step(t, self.port.index, input, effects):
+            self._record_step(input, effects)
         for observer in shared.observers:
-            observer.on_step(self, given, effects)
+            observer.on_step(self, input, effects)
         if self.service_time:
             self._serving = self._blocked = True
             delayed = _DelayedEffects(self.port.incarnation, effects)
-            shared.env.call_in(self.service_time, self._on_served, delayed)
+            shared.env.call_in(self.service_time, self._on_service_time_elapsed, delayed)
         elif effects:
             self._perform(effects)
 
-    def _on_served(self, delayed: _DelayedEffects) -> None:
-        """Perform the effects of a step that took time, then continue."""
+    def _on_service_time_elapsed(self, delayed: _DelayedEffects) -> None:
+        """Perform a step's effects after its simulated processing time, then read queued inputs."""
         incarnation, effects = delayed
         if incarnation != self.port.incarnation:
             return
@@ -391,32 +398,32 @@ class Host:
             return
         self._perform(effects)
         if self.node is not None and not self.paused:
-            self._read_inbox()
+            self._process_inbox()
 
-    def _describe(self, given: Input | str, effects: list[Effect]) -> None:
-        words = tuple(repr(effect) for effect in effects)
-        given_words = given if isinstance(given, str) else repr(given)
+    def _record_step(self, input: Input | str, effects: list[Effect]) -> None:
+        effect_reprs = tuple(repr(effect) for effect in effects)
+        input_repr = input if isinstance(input, str) else repr(input)
         digest, now = self._shared.digest, self._shared.env.now
-        digest.records.append(StepRecord(digest.steps, now, self.name, given_words, words))
+        digest.records.append(StepRecord(digest.steps, now, self.name, input_repr, effect_reprs))
 
     # ── effects ──────────────────────────────────────────────────────────────────────────────
 
     def crash_at_effect(self, count: int, lose: Lose) -> None:
-        """Crash instead of performing the `count`-th effect from now on (1: the next one)."""
-        assert count >= 1, "the first effect is number 1"
+        """Schedule a crash just before the node's `count`-th next effect (1 is the very next)."""
+        assert count >= 1, "the effect count must be at least 1"
         self._pending_crash = (count, lose)
 
     def cancel_pending_crash(self) -> None:
-        """Cancel a crash that still waits for its effect."""
+        """Cancel a crash that was scheduled with `crash_at_effect`."""
         self._pending_crash = None
 
     def delay_timers(self, lateness: Distribution | None) -> None:
-        """Let timers fire late by a random duration from now on; None: on time again."""
+        """Delay timers by a random duration from now on. Pass None to remove the delay."""
         draws = Draws(self._shared.entropy.fork(f"timers/{self.name}"))
         self._timers.delay_timers(None if lateness is None else sampler(lateness), draws)
 
     def _perform_until_crash(self, effects: list[Effect], count: int, lose: Lose) -> None:
-        """Perform effects up to the one before which the node crashes."""
+        """Perform a step's effects in order, but crash instead of the `count`-th effect."""
         self._pending_crash = None
         self._perform(effects[: count - 1])
         if self.node is None:
@@ -424,7 +431,7 @@ class Host:
         if len(effects) < count:
             self._pending_crash = (count - len(effects), lose)
             return
-        self._record_and_crash(lose, "")
+        self._trace_and_crash_node(lose, "")
 
     def _perform(self, effects: list[Effect]) -> None:
         if self._pending_crash is not None:
@@ -434,23 +441,23 @@ class Host:
         for effect in effects:
             # Not `isinstance`: for msgspec classes a mismatch costs ten times as much as a match.
             if type(effect) is Send:
-                if not barrier.holds(effect):
+                if not barrier.hold_if_blocked(effect):
                     self._send(effect)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.key, effect.at)
             elif type(effect) is Observe:
                 self._record(effect)
             elif type(effect) is Write:
-                barrier.writing(effect.token)
+                barrier.on_write_started(effect.token)
                 self.disk.write(effect)
             elif type(effect) is Reply:
-                if not barrier.holds(effect):
+                if not barrier.hold_if_blocked(effect):
                     self._shared.calls.replied(effect)
             elif type(effect) is Halt:
-                self._record_and_crash("nothing", effect.reason)
+                self._trace_and_crash_node("nothing", effect.reason)
                 return
             else:
-                self._perform_other(effect)
+                self._perform_uncommon_effect(effect)
 
     def _record(self, observed: Observe) -> None:
         self._shared.recorder.record(self.name, observed.kind, observed.fields)
@@ -459,7 +466,7 @@ class Host:
             sender, reason = fields["source"], fields["message"]
             raise AssertionError(f"{self.name} can't decode a frame from {sender}: {reason}")
 
-    def _record_and_crash(self, lose: Lose, reason: str) -> None:
+    def _trace_and_crash_node(self, lose: Lose, reason: str) -> None:
         fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", reason))
         self._shared.recorder.record(self.name, "process.crash", fields)
         self.crash(lose, silent=lose != "nothing")
@@ -467,7 +474,7 @@ class Host:
     def _send(self, send: Send) -> None:
         self._shared.network.send(self.port, send.target, send.channel, send.frame)
 
-    def _perform_other(self, effect: Effect) -> None:
+    def _perform_uncommon_effect(self, effect: Effect) -> None:
         match effect:
             case CancelTimer(key):
                 self._timers.cancel(key)
@@ -482,32 +489,34 @@ class Host:
             case UseCredentials(chain, _, trust):
                 self.port.chain, self.port.trust = chain, trust
             case _:
-                raise AssertionError(f"not handled here: {effect!r}")
+                raise AssertionError(f"unexpected effect: {effect!r}")
 
     # ── records of the engine's actions ──────────────────────────────────────────────────────
 
-    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
+    def record_engine_action(
+        self, action: str, config: ContainerConfig, exit_code: int | None
+    ) -> None:
         """Record an action of the engine on a container."""
         fields: Fields = (*config.trace_fields, ("action", action), ("exit_code", exit_code))
         if action == "start":
             # A container with a health check isn't healthy before the first success.
-            container = self.engine.container_named(config.name)
+            container = self.engine.get_container_by_name(config.name)
             fields = (*fields, ("healthy", container.healthy), ("listening", False))
-            if container.image.digest != first_image(config.image).digest:
+            if container.image.digest != get_initial_image(config.image).digest:
                 fields = (*fields, ("digest", container.image.digest))
         self._shared.recorder.record(self.name, "engine.container", fields)
 
-    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+    def record_health_result(self, config: ContainerConfig, *, healthy: bool) -> None:
         """Record the result of a health check."""
         fields = (*config.trace_fields, ("healthy", healthy))
         self._shared.recorder.record(self.name, "engine.health", fields)
 
-    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
+    def record_listening_state(self, config: ContainerConfig, *, listening: bool) -> None:
         """Record that a container begins or ceases to accept connections."""
         fields = (*config.trace_fields, ("listening", listening))
         self._shared.recorder.record(self.name, "engine.listen", fields)
 
     def set_drift(self, drift: int) -> None:
-        """Let the monotonic clock run at another rate."""
+        """Change the drift of the monotonic clock, and reschedule the timers accordingly."""
         self.clock.set_drift(drift, self._shared.env.now)
         self._timers.rearm()

@@ -1,9 +1,9 @@
 """The simulation kernel: SimPy's environment, with one queue for events and plain callbacks.
 
 Every entry of the queue is `(time, priority, sequence, function, argument)`. SimPy's own events are
-entered as `(…, _fire, event)`. Nodes' messages, timers, disks and engines use `call_at` and
-`call_in`, which saves the cost of an event object. Both kinds share one counter, `sequence`: events
-and callbacks at the same time run in the order in which they were scheduled.
+entered as `(…, _run_event_callbacks, event)`. Nodes' messages, timers, disks and engines use
+`call_at` and `call_in`, which saves the cost of an event object. Both kinds share one counter,
+`sequence`: events and callbacks at the same time run in the order in which they were scheduled.
 
 Invariants:
     I1. Entries are processed in the order of (time, priority, sequence); functions and arguments
@@ -14,8 +14,8 @@ Invariants:
 
 Source: SimPy 4.1 `core.py` (only its `schedule`, `peek`, `step` and `run` touch the queue);
 callbacks are faster because a tuple replaces the event object.
-Not here: the callbacks themselves (`driver.py`, `network/`, …), and users' processes, which count
-in seconds (`runner/environment.py`).
+The callbacks are defined in `driver.py`, `network/` and elsewhere. User-defined SimPy processes,
+which measure time in seconds, are supported by `runner/environment.py`.
 """
 
 from __future__ import annotations
@@ -34,10 +34,12 @@ __all__ = ["EmptySchedule", "Event", "Interrupt", "Process", "SimEnvironment"]
 
 Argument = TypeVar("Argument")
 _Entry = tuple[int, int, int, Callable[[Any], object], Any]
-Place = tuple[Instant, int]
-"""The time and the sequence number of an entry."""
+QueuePosition = tuple[Instant, int]
+"""A position in the event queue: a time and a sequence number."""
 _RESUMED = EventPriority(-1)
-"""Priority of a stop event with remaining callbacks: before everything else at its time."""
+"""The priority of a stop event that still has callbacks to run. It precedes all other events with
+the same time.
+"""
 
 
 class SimEnvironment(Environment):
@@ -68,7 +70,7 @@ class SimEnvironment(Environment):
         self, at: Instant, function: Callable[[Argument], object], argument: Argument
     ) -> None:
         """Call `function(argument)` at an instant that is not in the past."""
-        assert at >= self.now, "the past can't be changed"
+        assert at >= self.now, "can't schedule a callback in the past"
         self._sequence = sequence = self._sequence + 1
         heappush(self._queue, (at, NORMAL, sequence, function, argument))
 
@@ -76,47 +78,47 @@ class SimEnvironment(Environment):
         self, delay: Duration, function: Callable[[Argument], object], argument: Argument
     ) -> None:
         """Call `function(argument)` after a delay of at least 0."""
-        assert delay >= 0, "the past can't be changed"
+        assert delay >= 0, "can't schedule a callback in the past"
         self._sequence = sequence = self._sequence + 1
         heappush(self._queue, (self.now + delay, NORMAL, sequence, function, argument))
 
-    def reserve(self, delay: Duration) -> Place:
-        """Return the place in the order that `call_in` would use, without entering anything."""
+    def reserve(self, delay: Duration) -> QueuePosition:
+        """Reserve the queue position that `call_in` would use, without scheduling anything yet."""
         self._sequence += 1
         return self.now + delay, self._sequence
 
     def call_reserved(
-        self, place: Place, function: Callable[[Argument], object], argument: Argument
+        self, place: QueuePosition, function: Callable[[Argument], object], argument: Argument
     ) -> None:
-        """Call `function(argument)` at a reserved place that hasn't been passed."""
+        """Schedule `function(argument)` at a reserved queue position that is not in the past."""
         at, sequence = place
-        assert at >= self.now, "the past can't be changed"
+        assert at >= self.now, "can't schedule a callback in the past"
         heappush(self._queue, (at, NORMAL, sequence, function, argument))
 
     @property
     def waiting(self) -> int:
-        """The number of entries in the queue."""
+        """The number of events and callbacks in the event queue."""
         return len(self._queue)
 
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
         """Schedule a SimPy event with a priority and a delay."""
         self._sequence = sequence = self._sequence + 1
-        entry: Any = (self.now + delay, priority, sequence, self._fire, event)
+        entry: Any = (self.now + delay, priority, sequence, self._run_event_callbacks, event)
         heappush(self._queue, entry)
 
     def peek(self) -> float:
-        """Return the time of the next entry, or infinity."""
+        """Return the time of the next scheduled event, or infinity if the queue is empty."""
         return self._queue[0][0] if self._queue else Infinity
 
     def next_due(self) -> float:
-        """Like `peek`, but skip the stop event that `run` leaves behind."""
+        """Return the time of the next entry, skipping the stop event that `run` leaves behind."""
         queue = self._queue
         while queue and queue[0][1] == _RESUMED and not queue[0][4].callbacks:
             self.step()
         return self.peek()
 
     def step(self) -> None:
-        """Process the next entry.
+        """Process the next scheduled event or callback.
 
         Raises:
             EmptySchedule: the queue is empty.
@@ -127,14 +129,14 @@ class SimEnvironment(Environment):
         function(argument)
 
     def run(self, until: float | Event | None = None) -> Any:
-        """Process entries until an event has happened, a time is reached, or none is left.
+        """Run the simulation until the given event or time, or until the event queue is empty.
 
         Entries for exactly the time `until` are left for the next run, so that a run in slices
         processes the same entries in the same order as a single run.
         """
         event: Any = None
         if until is not None:
-            event = until if isinstance(until, Event) else self._stop_at(until)
+            event = until if isinstance(until, Event) else self._schedule_stop_event(until)
             if event.callbacks is None:
                 return event.value  # It has happened already.
             event.callbacks.append(StopSimulation.callback)
@@ -152,8 +154,8 @@ class SimEnvironment(Environment):
             )
         return None
 
-    def _stop_at(self, until: float) -> Any:
-        """Return an event that happens at a time, before everything else scheduled for it."""
+    def _schedule_stop_event(self, until: float) -> Any:
+        """Schedule and return the event that stops `run`, ahead of other events at that time."""
         at = until if isinstance(until, int) else float(until)
         if at <= self.now:
             raise ValueError(f"until ({at}) must be greater than the current simulation time")
@@ -163,7 +165,7 @@ class SimEnvironment(Environment):
         self.schedule(event, URGENT, at - self.now)
         return event
 
-    def _fire(self, event: Event) -> None:
+    def _run_event_callbacks(self, event: Event) -> None:
         """Run the callbacks of a SimPy event, as `simpy.Environment.step` does."""
         callbacks: Any = event.callbacks
         event.callbacks = None  # type: ignore[assignment]  # from now on it can't be waited for

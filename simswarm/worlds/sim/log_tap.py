@@ -1,4 +1,4 @@
-"""Record every change of a Raft member's log in the trace (`raft.log`) at level full.
+"""Records every change to a member's Raft log as a `raft.log` record, if full tracing is on.
 
 An observer reads the logs after each step, so runs at level normal pay nothing for it. The record
 also has role and term, because a step that violates an invariant ends a hunt before its effects,
@@ -20,11 +20,11 @@ from simswarm.worlds.sim.recorder import Recorder
 
 @dataclass(slots=True)
 class _RecordedLog:
-    """A member's log as far as the trace shows it."""
+    """The state of a member's Raft log as last recorded in the trace."""
 
     member: Consensus
     terms: dict[int, int] = field(default_factory=dict)
-    """By index."""
+    """The term of each log entry, by index."""
     last_index: int = 0
     position: tuple[int, ...] = ()
 
@@ -39,8 +39,8 @@ class LogTap:
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         self._record_changes(host, "Boot")
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        self._record_changes(host, type(given).__name__)
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
+        self._record_changes(host, type(input).__name__)
 
     def on_crash(self, host: Host) -> None:
         self._logs.pop(host.name, None)
@@ -49,12 +49,12 @@ class LogTap:
         """Ignore records."""
 
     def _record_changes(self, host: Host, cause: str) -> None:
-        member = _raft_member(host.node)
+        member = _get_raft_member(host.node)
         if member is None:
             return
-        known = self._logs.get(host.name)
-        if known is None or known.member is not member:
-            known = self._logs[host.name] = _RecordedLog(member)
+        recorded = self._logs.get(host.name)
+        if recorded is None or recorded.member is not member:
+            recorded = self._logs[host.name] = _RecordedLog(member)
         raft, log = member.raw.raft, member.raw.raft.log
         position = (
             log.last_index,
@@ -64,16 +64,20 @@ class LogTap:
             raft.role,
             raft.term,
         )
-        if position == known.position:
+        if position == recorded.position:
             return
-        kept = max(min(known.last_index, log.last_index), log.compacted_index)
-        while kept > log.compacted_index and known.terms.get(kept) != log.term_at(kept):
-            kept -= 1
-        added = {index: log.term_at(index) or 0 for index in range(kept + 1, log.last_index + 1)}
-        known.terms.update(added)
-        known.last_index, known.position = log.last_index, position
+        last_match = max(min(recorded.last_index, log.last_index), log.compacted_index)
+        while last_match > log.compacted_index and recorded.terms.get(last_match) != log.term_at(
+            last_match
+        ):
+            last_match -= 1
+        added = {
+            index: log.term_at(index) or 0 for index in range(last_match + 1, log.last_index + 1)
+        }
+        recorded.terms.update(added)
+        recorded.last_index, recorded.position = log.last_index, position
         fields = (
-            ("from", kept + 1),
+            ("from", last_match + 1),
             ("terms", tuple(added.values())),
             ("commit", log.committed),
             ("compacted", log.compacted_index),
@@ -84,8 +88,8 @@ class LogTap:
         self._recorder.record(host.name, "raft.log", fields)
 
 
-def _raft_member(node: object) -> Consensus | None:
-    """Return the Raft member of a manager, or of a node that runs Raft alone, as in hunts."""
+def _get_raft_member(node: object) -> Consensus | None:
+    """Return the Raft state machine of a manager node or of a standalone Raft test node."""
     owner = node.manager.replica if isinstance(node, Node) and node.manager else node
     member = getattr(owner, "consensus", None)
     return member if isinstance(member, Consensus) else None

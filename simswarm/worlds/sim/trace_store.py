@@ -1,6 +1,6 @@
 """Hold the records of a trace: the first 64 MB or so in memory, the rest in a temporary file.
 
-Not here: the trace in a bundle (`runner/results/bundle.py`).
+Traces are saved to bundles in `runner/results/bundle.py`.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from simswarm.worlds.sim.machine.spill_file import Records, SpillFile
 BLOCK = 4096
 """The number of records that are written and read together."""
 BLOCKS_IN_MEMORY = 64
-"""A record takes about 250 bytes."""
+"""The number of blocks that stay in memory. A record takes about 250 bytes."""
 
 
 class TraceStore(Sequence[TraceRecord]):
-    """A list of records that only grows. Iterating holds one block at a time."""
+    """An append-only list of trace records. Iteration loads one block at a time."""
 
     def __init__(self) -> None:
         self.blocks_in_memory = BLOCKS_IN_MEMORY
-        """May be lowered at any time."""
-        self._kept: list[list[TraceRecord]] = []
+        """The limit of blocks in memory; it may be lowered at any time."""
+        self._memory_blocks: list[list[TraceRecord]] = []
         self._spilled = Records(SpillFile())
         self._newest: list[TraceRecord] = []
         self._last_read: tuple[int, list[TraceRecord]] = (-1, [])
@@ -37,17 +37,17 @@ class TraceStore(Sequence[TraceRecord]):
         if len(self._newest) < BLOCK:
             return
         block, self._newest = self._newest, []
-        if len(self._kept) < self.blocks_in_memory:
-            self._kept.append(block)
+        if len(self._memory_blocks) < self.blocks_in_memory:
+            self._memory_blocks.append(block)
         else:
-            self._spilled.add([_pack(block)])
+            self._spilled.add([_encode_block(block)])
 
     def __len__(self) -> int:
-        return BLOCK * (len(self._kept) + len(self._spilled)) + len(self._newest)
+        return BLOCK * (len(self._memory_blocks) + len(self._spilled)) + len(self._newest)
 
     def __iter__(self) -> Iterator[TraceRecord]:
         for number in range(len(self) // BLOCK + 1):
-            yield from self._block(number)
+            yield from self._load_block(number)
 
     @overload
     def __getitem__(self, index: int) -> TraceRecord: ...
@@ -57,24 +57,24 @@ class TraceStore(Sequence[TraceRecord]):
         if isinstance(index, slice):
             return [self[position] for position in range(len(self))[index]]
         number, offset = divmod(range(len(self))[index], BLOCK)
-        return self._block(number)[offset]
+        return self._load_block(number)[offset]
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, list | TraceStore) and list(self) == list(other)
 
-    def _block(self, number: int) -> list[TraceRecord]:
-        spilled = number - len(self._kept)
+    def _load_block(self, number: int) -> list[TraceRecord]:
+        spilled = number - len(self._memory_blocks)
         if spilled < 0:
-            return self._kept[number]
+            return self._memory_blocks[number]
         if spilled == len(self._spilled):
             return self._newest
         if self._last_read[0] != spilled:
-            self._last_read = spilled, _unpack(self._spilled[spilled])
+            self._last_read = spilled, _decode_block(self._spilled[spilled])
         return self._last_read[1]
 
 
-def _pack(block: list[TraceRecord]) -> bytes:
-    """Encode records; equal tuples of names are written once."""
+def _encode_block(block: list[TraceRecord]) -> bytes:
+    """Serialize a block of trace records, storing each distinct tuple of names only once."""
     names: dict[tuple[str, ...], int] = {}
     rows = [
         (
@@ -89,7 +89,7 @@ def _pack(block: list[TraceRecord]) -> bytes:
     return zlib.compress(msgspec.msgpack.encode((list(names), rows)), 1)
 
 
-def _unpack(packed: bytes) -> list[TraceRecord]:
+def _decode_block(packed: bytes) -> list[TraceRecord]:
     lists, rows = msgspec.msgpack.decode(zlib.decompress(packed))
     names = list(map(tuple, lists))
     block = []

@@ -15,8 +15,7 @@ Invariants:
         smaller slices, observers and the trace level change nothing.
     I2. Every fault is recorded when it is injected, with the nodes that it affects.
 
-Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
-(`scenario/`).
+Scenario events are scheduled in `runner/timeline.py`; `runner/bootstrap.py` sets up the swarm.
 """
 
 from __future__ import annotations
@@ -33,9 +32,9 @@ from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.base_world import BaseWorld
-from simswarm.worlds.sim.calls import Calls, ReadAnswer
+from simswarm.worlds.sim.calls import Calls, ResponseDecoder
 from simswarm.worlds.sim.digest import Digest, StepRecord
-from simswarm.worlds.sim.distributions import MILLION, Distribution, in_words, sampler
+from simswarm.worlds.sim.distributions import MILLION, Distribution, format_distribution, sampler
 from simswarm.worlds.sim.driver import Boot, Host, Observer, WorldServices
 from simswarm.worlds.sim.external_cas import SimulatedCAs
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -68,7 +67,7 @@ class World(BaseWorld[Host]):
         level: Level = "normal",
         boot: Boot | None = None,
         record_steps: tuple[int, int] | None = None,
-        answers: ReadAnswer = codec.decode,
+        decode_response: ResponseDecoder = codec.decode,
         hashes: bool = True,
     ) -> None:
         """Create an empty world.
@@ -79,28 +78,28 @@ class World(BaseWorld[Host]):
             level: `full` also records every message in the trace.
             boot: Creates a node from its disk; by default a node of Swarm.
             record_steps: The first and last step to describe in `recorded_steps`.
-            answers: Decodes the replies to calls.
-            hashes: False saves the time for the digest.
+            decode_response: Decodes the replies to calls.
+            hashes: If False, skip computing the execution digest, which saves time.
         """
         self.seed = seed
         self.level = level
         self.profile = profile or lan()
         env, entropy = SimEnvironment(), Entropy(seed)
         self.object_pool = ObjectPool()
-        """Switch it on to save memory in a large swarm."""
+        """The pool of shared objects. Enable it to save memory in a large swarm."""
         self._runs_swarm = boot is None
         boot = boot or partial(Node.boot, share=self.object_pool.share)
         shared = self._shared = WorldServices(env, entropy, boot)
         self.observers: list[Observer] = shared.observers
-        """Append to this list before the first boot."""
+        """The world's observers. Append to this list before the first boot."""
         self.images = shared.images
         self.registry = shared.registry
         self.folders: Mapping[str, tuple[str, ...]] = {}
-        """The folders of the machines that list theirs. Set it before adding machines."""
+        """The configured directories of each machine. Set this before adding machines."""
         self._new_program: Callable[[str, Container], Program] | None = None
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
-        shared.calls = calls = Calls(env, answers)
+        shared.calls = calls = Calls(env, decode_response)
         self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
         """External certificate authorities."""
         shared.network = Network(env, entropy, self.profile)
@@ -114,22 +113,25 @@ class World(BaseWorld[Host]):
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
     @property
-    def wall_origin(self) -> Instant:
-        """The time of a correct wall clock at t = 0, in nanoseconds since 1970."""
+    def wall_clock_epoch(self) -> Instant:
+        """The Unix time, in nanoseconds, that corresponds to the scenario's start (t = 0)."""
         return WALL_EPOCH + self.origin
 
     def run(self, until: Instant) -> None:
-        """Run everything that is due before the kernel time `until`."""
+        """Process all events that are scheduled before the simulated time `until`."""
         if until > self.env.now:
             self.env.run(until=until)
 
     @property
     def recorded_steps(self) -> list[StepRecord]:
-        """Descriptions of the steps in the window `record_steps`."""
+        """Descriptions of the simulation steps in the range selected by `record_steps`."""
         return self._digest.records
 
     def add_step(self, node: str, step: object) -> None:
-        """Add an immutable value to the digest that is no step of a node, such as a request."""
+        """Hash an additional event, such as a client request, into the execution digest.
+
+        `step` must be an immutable value.
+        """
         digest = self._digest
         if digest.add((self.now, step)):
             digest.records.append(StepRecord(digest.steps, self.now, node, repr(step), ()))
@@ -155,9 +157,11 @@ class World(BaseWorld[Host]):
         """
         name = config.name
         if name in self.hosts:
-            raise InvalidSpec(f"node {name} exists already")
+            raise InvalidSpec(f"node {name} already exists")
         if config.address != name:
-            raise InvalidSpec(f"the address of {name} must be its name in simulations")
+            raise InvalidSpec(
+                f"in a simulation, the address of {name} must be its name, got '{config.address}'"
+            )
         host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
         host.service_time = service_time
         if self._runs_swarm:
@@ -170,11 +174,11 @@ class World(BaseWorld[Host]):
         self.hosts[name] = host
         return host
 
-    def _use(self, config: NodeConfig) -> None:
+    def _set_config(self, config: NodeConfig) -> None:
         self.host(config.name).config = config
 
     def boot(self, name: str) -> bool:
-        """Switch a machine on; False if it is up already."""
+        """Boot a machine. Return False if it is already up."""
         host = self.host(name)
         if host.up:
             return False
@@ -191,30 +195,30 @@ class World(BaseWorld[Host]):
         silent: bool | None = None,
         containers: Fate = "die",
     ) -> bool:
-        """End a node at once. False: it is down already.
+        """Crash a node immediately. Return False if it is already down.
 
         Args:
-            name: The node.
-            lose: What its disk loses. `nothing`: the process was killed; `unsynced`, `disk`: the
-                machine lost power.
-            silent: Whether peers see their connections closed (False) or not (True); by default
-                True for a power loss.
-            containers: `die` with the node; run on until the node returns and has to `stop` them (a
-                dead dockerd in Swarm mode); or `run` on.
+            name: The node's name.
+            lose: The data that its disk loses: `nothing` if the process is killed, `unsynced` or
+                `disk` if the machine loses power.
+            silent: If True, peers don't see their connections close. Defaults to True for a power
+                loss.
+            containers: `die` if the containers die with the node, `stop` if they run until the node
+                restarts and stops them (as when only dockerd dies), or `run` if they keep running.
         """
         host = self.host(name)
         if not host.up:
             return False
         if silent is None:
             silent = lose != "nothing"
-        more = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason="", **more)
+        extra_fields = {} if containers == "die" else {"containers": containers}
+        self._fault(name, "process.crash", lose=lose, reason="", **extra_fields)
         host.crash(lose, silent=silent, fate=containers)
         return True
 
     def shut_down(self, name: str) -> None:
         """Ask a node to stop gracefully."""
-        self.host(name).give(Shutdown())
+        self.host(name).deliver_input(Shutdown())
 
     def is_stopping(self, name: str) -> bool:
         host = self.host(name)
@@ -226,40 +230,40 @@ class World(BaseWorld[Host]):
         return isinstance(node, Node) and node.agent is not None and node.agent.is_registered
 
     def power_off(self, name: str) -> None:
-        """Switch off a machine whose node is down: it doesn't even refuse connections any more."""
+        """Power off a machine whose node is down, so that it no longer refuses connections."""
         host = self.host(name)
-        assert not host.up, "the node must have ended first"
+        assert not host.up, "the node must be down before its machine is powered off"
         host.port.powered = False
 
     def crash_at_effect(self, name: str, count: int, lose: Lose = "nothing") -> bool:
-        """End a node just before it performs its `count`-th effect from now on (1: the next).
+        """Crash a node just before it performs its `count`-th effect from now on (1: the next).
 
-        Works like `crash` then. False: it is down already. An earlier crash cancels it.
+        An earlier crash cancels this one. Returns False if the node is already down.
 
         Raises:
-            InvalidSpec: a count below 1.
+            InvalidSpec: `count` is less than 1.
         """
         if count < 1:
-            raise InvalidSpec("the count of effects must be at least 1")
+            raise InvalidSpec(f"the effect count must be at least 1, got {count}")
         host = self.host(name)
         if host.up:
             host.crash_at_effect(count, lose)
         return host.up
 
     def cancel_pending_crash(self, name: str) -> None:
-        """Cancel a crash that still waits for its effect."""
+        """Cancel a crash that was scheduled with `crash_at_effect`."""
         self.host(name).cancel_pending_crash()
 
     def set_service_time(self, name: str, service_time: Duration) -> None:
-        """Set the time that each step of a node takes from now on."""
+        """Set the simulated processing time that a node needs for each input."""
         self.host(name).service_time = service_time
         self.observe(name, "process.slow", targets=(name,), service_time=service_time)
 
     def set_timer_lateness(self, name: str, lateness: Distribution | None) -> None:
-        """Let a node's timers fire late by random durations; None: on time again."""
+        """Delay a node's timers by random durations. Pass None to remove the delay."""
         self.host(name).delay_timers(lateness)
-        words = "" if lateness is None else in_words(lateness)
-        self.observe(name, "process.late", targets=(name,), lateness=words)
+        description = "" if lateness is None else format_distribution(lateness)
+        self.observe(name, "process.late", targets=(name,), lateness=description)
 
     # ── containers and plugins ───────────────────────────────────────────────────────────────
 
@@ -268,8 +272,7 @@ class World(BaseWorld[Host]):
         self._shared.images.set(name, behaviour)
 
     def use_programs(self, new_program: Callable[[str, Container], Program]) -> None:
-        """Give every container that starts from now on the program that this returns for it and
-        its node."""
+        """Set the factory that creates the simulated application for each starting container."""
         self._new_program = new_program
         for name, host in self.hosts.items():
             host.engine.new_program = partial(new_program, name)
@@ -283,11 +286,11 @@ class World(BaseWorld[Host]):
         self._shared.plugins.secrets[name] = driver
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Let a task's container exit by itself. False: none is running there."""
+        """Make a task's container exit. Return False if it isn't running on this node."""
         return self.host(node).engine.exit(task, code)
 
     def make_unhealthy(self, node: str, task: str) -> None:
-        """Let a task's container fail its health check now, even if it has none."""
+        """Mark a task's container as unhealthy, even if it has no health check."""
         self.host(node).engine.make_unhealthy(task)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
@@ -299,61 +302,61 @@ class World(BaseWorld[Host]):
         for host in self.hosts.values():
             host.disk.use(sampler(profile.fsync))
 
-    def reset_connections(self, one: str, other: str, *, half_open: bool = False) -> int:
-        """Break the connections between two nodes, with the frames under way; return their number.
+    def reset_connections(self, first: str, second: str, *, half_open: bool = False) -> int:
+        """Reset the connections between two nodes, and return their number.
 
-        Both ends notice it at once. With `half_open` only `other` loses the connections that `one`
-        had opened, and `one` notices it when it sends.
+        Frames in flight are lost, and both ends notice immediately. With `half_open`, only `second`
+        loses the connections that `first` had opened, and `first` notices when it next sends.
         """
-        self._existing_names((one, other))
-        count = self._shared.network.reset(one, other, half_open=half_open)
-        targets = (one, other)
+        self._flatten_and_validate_names((first, second))
+        count = self._shared.network.reset(first, second, half_open=half_open)
+        targets = (first, second)
         self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)
         return count
 
-    def network_backlog(self) -> Duration:
-        """Return the time for which faults, even past ones, still delay messages of the swarm."""
+    def compute_network_drain_time(self) -> Duration:
+        """Return the time until all in-flight control-plane frames arrive or are retransmitted."""
         return self._shared.network.backlog()
 
     def drop_datagrams(self) -> None:
-        """Lose all datagrams that are under way."""
+        """Drop all datagrams in flight."""
         self._shared.network.drop_datagrams()
 
     def overlay_link(self, source: str, target: str) -> Link:
-        """Return the link from one node to another for the requests of containers."""
+        """Return the link that carries container traffic from one node to another."""
         ports = self.host(source).port, self.host(target).port
         return self._shared.network.link(*ports, "overlay")
 
     def is_overlay_blocked(self, source: str, target: str) -> bool:
-        """Also count a network whose profile loses every packet."""
+        """Return True if a fault, or a profile with 100 % loss, blocks all overlay traffic."""
         is_lossy = self.overlay_link(source, target).loss >= MILLION
         return is_lossy or super().is_overlay_blocked(source, target)
 
     # ── disks and clocks ─────────────────────────────────────────────────────────────────────
 
-    def fault_disk(self, name: str, fault: DiskFault) -> None:
-        """Set the faults of a disk; `DiskFault()` ends them."""
+    def set_disk_fault(self, name: str, fault: DiskFault) -> None:
+        """Set the faults of a node's disk. Pass `DiskFault()` to clear them."""
         self.host(name).disk.fault = fault
         fields: dict[str, Field] = {"slow": fault.slow, "full": fault.full, "error": fault.error}
         for field in fault.__struct_fields__[len(fields) :]:
             value = getattr(fault, field)
             if value != getattr(NO_FAULT, field):
-                fields[field] = in_words(value) if field == "slower" else value
+                fields[field] = format_distribution(value) if field == "slower" else value
         self._fault(name, "disk.fault", **fields)
 
     def damage_disk(self, name: str, share: int, folders: Sequence[str]) -> list[str]:
-        """Flip one bit in a share of a node's durable records, but in at least one.
+        """Corrupt a random fraction of a node's durable records, at least one, by flipping bits.
 
-        `share` is in parts per million. Only records in these folders that another record follows
-        are hit: no crash explains such damage, so the node will refuse the file. Returns what was
-        hit.
+        `share` is in parts per million. Only files in the directories `folders` are affected, and
+        never their last record. The damage therefore can't be mistaken for a torn write, and the
+        node will refuse the file. Returns a description of each corrupted record.
         """
-        hit = self.host(name).disk.damage(share, folders)
-        if hit:
-            self._fault(name, "disk.fault", corrupt="; ".join(hit))
-        return hit
+        corrupted = self.host(name).disk.damage(share, folders)
+        if corrupted:
+            self._fault(name, "disk.fault", corrupt="; ".join(corrupted))
+        return corrupted
 
-    def fault_clock(
+    def inject_clock_fault(
         self, name: str, *, skew: Duration = 0, drift: int | None = None, jump: Duration = 0
     ) -> None:
         """Change a node's clocks.

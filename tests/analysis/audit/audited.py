@@ -1,14 +1,14 @@
-"""Audits of small stacks in the test's own process."""
+"""Helpers that audit small stacks in the test's own process."""
 
 from __future__ import annotations
 
 from concurrent.futures import Executor, Future
 from pathlib import Path
 
+from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
 from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.report import Report
-from simswarm.analysis.audit.subject import Subject, read_subject
-from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.loading.write import format_scenario_data
 
 CAREFUL = {"order": "start-first", "failure_action": "rollback", "monitor": "30s"}
 HEALTH = {"test": "true", "interval": "2s", "start_period": "60s"}
@@ -21,12 +21,12 @@ class InProcess(Executor):
         return job
 
 
-def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> Subject:
+def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> AuditInput:
     """Write `stack.yml`, and `on.yaml` if there are keys for it; a volume `data` is declared."""
     stack = {"version": version, "services": services, "volumes": {"data": {}}}
-    (folder / "stack.yml").write_text(as_file(stack))
-    (folder / "on.yaml").write_text(as_file({"simswarm": 1, **scenario}))
-    return read_subject([folder / "stack.yml"], folder / "on.yaml" if scenario else None, {})
+    (folder / "stack.yml").write_text(format_scenario_data(stack))
+    (folder / "on.yaml").write_text(format_scenario_data({"simswarm": 1, **scenario}))
+    return read_audit_input([folder / "stack.yml"], folder / "on.yaml" if scenario else None, {})
 
 
 def audited(folder: Path, services: dict, version="3.9", **scenario) -> Report:

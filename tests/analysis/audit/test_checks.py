@@ -26,8 +26,8 @@ def members(*hosts):
 
 
 def found(report):
-    assert all(simswarm.run(one.scenario).verdict == "fail" for one in report.findings)
-    return {(one.severity, one.check, one.service) for one in report.findings}
+    assert all(simswarm.run(finding.scenario).verdict == "fail" for finding in report.findings)
+    return {(finding.severity, finding.check, finding.service) for finding in report.findings}
 
 
 def test_a_sound_stack_has_no_finding(tmp_path):
@@ -103,7 +103,7 @@ def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, e
     assert entry.fix.holds if has_fix else entry.advice
 
 
-def test_made_up_nodes_never_lack_room(tmp_path):
+def test_assumed_nodes_always_have_enough_capacity(tmp_path):
     service = worker(replicas=4, resources={"reservations": {"memory": "30g"}})
     assert audited(tmp_path, {"app": service}).entries == ()
 
@@ -113,7 +113,7 @@ def test_a_single_task_is_tried_on_the_leader_wherever_seed_1_puts_it(tmp_path):
     report = audited(tmp_path, services, cluster=SMALL)
     assert found(report) == {("blip", "single-replica", name) for name in "ab"}
     # an election takes 10 s, and the new leader waits for the dead node for 30 s
-    assert all(one.seconds > 40 for one in report.findings)
+    assert all(finding.seconds > 40 for finding in report.findings)
 
 
 def test_members_of_a_quorum_may_fail_alone_but_not_together(tmp_path):
@@ -134,7 +134,7 @@ def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task
     (pin,) = report.changes.pins
     pinned = {"deploy": {"placement": {"constraints": [f"node.labels.{pin.label} == true"]}}}
     assert report.changes.complete == dict.fromkeys("abc", pinned)
-    assert "as long as that node is" in report.entries[0].fix.price[0]
+    assert "the pinned node is a single point of failure" in report.entries[0].fix.tradeoff[0]
 
 
 def test_a_database_is_not_pinned_with_start_first(tmp_path):
@@ -152,11 +152,11 @@ def test_the_members_of_a_quorum_get_a_release_together(tmp_path):
 def test_replicas_whose_data_cannot_be_pinned_are_not_restarted_by_a_fix(tmp_path):
     service = worker(restart_policy={"condition": "on-failure"}) | {"volumes": ["data:/x"]}
     report = audited(tmp_path, {"app": service}, cluster=SMALL)
-    assert {one.check for one in report.findings} == {"data-left-behind", "never-restarted"}
+    assert {finding.check for finding in report.findings} == {"data-left-behind", "never-restarted"}
     assert report.changes.complete == {}
 
 
-def test_a_fix_that_leaves_no_room_is_dropped(tmp_path):
+def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
     service = worker(HEALTH, replicas=1, resources={"reservations": {"memory": "3g"}})
     small = {"memory": "1g"}
     cluster = SMALL | {"node": {"memory": "4g"}, "nodes": {"m1": small}}
@@ -168,7 +168,7 @@ def test_a_fix_that_leaves_no_room_is_dropped(tmp_path):
     assert entry.advice.startswith("none: with replicas: 2")
 
 
-def test_what_an_old_version_does_not_allow_is_left_to_the_user(tmp_path):
+def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path):
     web = worker(update_config=None) | {"ports": ["80:80"]}
     changes = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL).changes
     rollback = {"failure_action": "rollback", "monitor": "30s"}
@@ -177,7 +177,7 @@ def test_what_an_old_version_does_not_allow_is_left_to_the_user(tmp_path):
     assert set(changes.by_hand["web"]) == {"healthcheck", "deploy"}
 
 
-def test_what_no_experiment_could_show_is_not_passed(tmp_path):
+def test_a_check_without_a_conclusive_experiment_is_not_passed(tmp_path):
     app = worker(HEALTH, replicas=3, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
     app["deploy"]["placement"] = {"max_replicas_per_node": 1, "constraints": ["node.role==worker"]}
     attempts, release = audited(tmp_path, {"app": app}).unchecked[-2:]

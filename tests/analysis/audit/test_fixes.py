@@ -1,4 +1,4 @@
-"""No proposal can lose or split data or repeat a one-off command."""
+"""No proposed fix can lose or split data, or repeat a one-off command."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.earlier_override import read_earlier_override
 from simswarm.analysis.audit.experiments import Setup
-from simswarm.analysis.audit.fixes import changes, proposals
-from simswarm.analysis.audit.profiles import profiles
-from simswarm.analysis.audit.showing import override_file
-from simswarm.analysis.audit.subject import read_subject
+from simswarm.analysis.audit.fixes import build_proposals, combine_proposals
+from simswarm.analysis.audit.formatting import format_override_file
+from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.swarm.base.errors import FailedPrecondition
 from tests.analysis.audit.audited import HEALTH, subject_of
 
@@ -24,16 +24,18 @@ VOLUME = {"volumes": ["data:/x"]}
 DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
 
 
-def propose(subject, checks=CHECKS, services=("app",)):
+def propose(audit_input, checks=CHECKS, services=("app",)):
     """Return the changes for some findings, without running an experiment."""
-    known = profiles(subject)
-    setup = Setup(subject, known, SimpleNamespace(services=known))
+    known = build_profiles(audit_input)
+    setup = Setup(audit_input, known, SimpleNamespace(services=known))
     found = [
         SimpleNamespace(check=check, service=name, key=(check, name), severity="blip")
         for check in checks
         for name in services
     ]
-    return changes(((key[1], fix) for key, fix in proposals(setup, found).items()), subject.version)
+    return combine_proposals(
+        ((key[1], fix) for key, fix in build_proposals(setup, found).items()), audit_input.version
+    )
 
 
 def app(**deploy):
@@ -88,8 +90,8 @@ def test_only_a_stateless_replica_that_fits_gets_a_second_task(
 def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
     web = {"image": "web:1", "depends_on": ["app"], "ports": ["81:80"]}
     web["deploy"] = {"labels": PROXIED}
-    subject = subject_of(tmp_path, {"app": service, "web": web})
-    assert propose(subject, (*CHECKS, "data-left-behind")).complete == {}
+    audit_input = subject_of(tmp_path, {"app": service, "web": web})
+    assert propose(audit_input, (*CHECKS, "data-left-behind")).complete == {}
 
 
 @pytest.mark.parametrize(
@@ -110,8 +112,8 @@ def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
     ],
 )
 def test_a_fix_replaces_a_task_only_if_its_data_stays(tmp_path, service, expected):
-    subject = subject_of(tmp_path, {"app": service})
-    assert bool(propose(subject, ("never-restarted", "slow-start")).complete) is expected
+    audit_input = subject_of(tmp_path, {"app": service})
+    assert bool(propose(audit_input, ("never-restarted", "slow-start")).complete) is expected
 
 
 @pytest.mark.parametrize(
@@ -122,12 +124,12 @@ def test_a_fix_replaces_a_task_only_if_its_data_stays(tmp_path, service, expecte
     ],
 )
 def test_no_pin_separates_writers_from_each_other_or_from_their_data(tmp_path, other, losing):
-    subject = subject_of(tmp_path, {"app": {"image": "app:1", **VOLUME}, "other": other})
-    assert propose(subject, ["data-left-behind"], losing).complete == {}
+    audit_input = subject_of(tmp_path, {"app": {"image": "app:1", **VOLUME}, "other": other})
+    assert propose(audit_input, ["data-left-behind"], losing).complete == {}
 
 
-def pin_of(subject):
-    (pin,) = propose(subject, ["data-left-behind"]).pins
+def pin_of(audit_input):
+    (pin,) = propose(audit_input, ["data-left-behind"]).pins
     return pin
 
 
@@ -145,7 +147,7 @@ def test_a_label_differs_between_stacks_and_stays_across_releases(tmp_path):
 def test_a_label_differs_between_stages_and_says_nothing_about_secrets(tmp_path):
     def label(stage, password):
         variables = {'env["STAGE"]': stage, 'env["PASSWORD"]': password}
-        return pin_of(read_subject([tmp_path / "stack.yml"], None, variables)).label
+        return pin_of(read_audit_input([tmp_path / "stack.yml"], None, variables)).label
 
     subject_of(tmp_path, {"app": DB | {"environment": ["A=${STAGE:-}", "B=${PASSWORD:-}"]}})
     assert label("live", "hunter22") == label("live", "hunter33") != label("test", "hunter22")
@@ -159,7 +161,7 @@ def test_a_pin_is_tried_on_the_node_that_has_its_label_already(tmp_path):
 
 def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_path):
     def label(tag):
-        return pin_of(read_subject([tmp_path / "stack.yml"], None, {'env["TAG"]': tag})).label
+        return pin_of(read_audit_input([tmp_path / "stack.yml"], None, {'env["TAG"]': tag})).label
 
     subject_of(tmp_path, {"app": DB, "web": {"image": "web:${TAG:-1}"}})
     assert label("staging") != label("production")
@@ -169,7 +171,7 @@ def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_pa
 def write_override(directory, service=DB):
     fixes = propose(subject_of(directory, {"app": service}), ["data-left-behind"])
     report = SimpleNamespace(name="stack", changes=fixes, version="3.9")
-    (directory / "fixes.yml").write_text(override_file(report, "deploy", {}))
+    (directory / "fixes.yml").write_text(format_override_file(report, "deploy", {}))
     return read_earlier_override(directory / "fixes.yml")
 
 
@@ -177,16 +179,18 @@ def write_override(directory, service=DB):
 def test_a_changed_stack_keeps_its_label_and_a_copy_is_warned(tmp_path, directory, is_kept):
     earlier = write_override(tmp_path)
     (tmp_path / directory).mkdir(exist_ok=True)
-    subject = subject_of(tmp_path / directory, {"app": DB, "web": {"image": "web:1"}})
-    fixes = propose(replace(subject, earlier_labels=earlier.labels), ["data-left-behind"])
-    earlier.require_protection(subject, fixes)
+    audit_input = subject_of(tmp_path / directory, {"app": DB, "web": {"image": "web:1"}})
+    fixes = propose(replace(audit_input, earlier_labels=earlier.labels), ["data-left-behind"])
+    earlier.require_data_protection_kept(audit_input, fixes)
     assert (fixes.pins[0].label == earlier.labels["app"]) is is_kept
     assert any(earlier.describe_new_labels(fixes)) is not is_kept
 
 
 def test_a_new_override_drops_only_what_the_data_no_longer_needs(tmp_path):
     def replace_without_fixes(service):
-        earlier.require_protection(subject_of(tmp_path, {"app": service}), changes((), "3.9"))
+        earlier.require_data_protection_kept(
+            subject_of(tmp_path, {"app": service}), combine_proposals((), "3.9")
+        )
 
     start_first = {"update_config": {"order": "start-first"}}
     earlier = write_override(tmp_path, DB | {"deploy": start_first})

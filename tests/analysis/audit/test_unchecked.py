@@ -1,4 +1,4 @@
-"""An audit reports as not checked whatever it skips, can't provoke or can't finish."""
+"""An audit reports every check that it skips, can't trigger or can't finish as not checked."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ import pytest
 
 from simswarm.analysis import work_limit
 from simswarm.analysis.audit import observation
-from simswarm.analysis.audit.evidence import NodesFail
-from simswarm.analysis.audit.experiments import Baseline, Crash, Exits, Release, Setup
-from simswarm.analysis.audit.findings import findings
+from simswarm.analysis.audit.evidence import ExpectedNodeFailure
+from simswarm.analysis.audit.experiments import Baseline, Crash, Release, Setup, TaskExit
+from simswarm.analysis.audit.findings import build_findings
+from simswarm.analysis.audit.formatting import build_ci_outcomes, format_report
 from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.page import audit_page
-from simswarm.analysis.audit.profiles import profiles
-from simswarm.analysis.audit.showing import outcomes, text
+from simswarm.analysis.audit.page import render_audit_page
+from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE
@@ -26,9 +26,9 @@ BROKEN = Release("web", "broken")
 
 def set_up(directory, **keys):
     services = {"web": {"image": "nginx:1", **keys}}
-    subject = subject_of(directory, services, cluster={"managers": 1, "workers": 1})
-    setup = Setup(subject, profiles(subject))
-    return replace(setup, baseline=observe(setup.job(Baseline())))
+    audit_input = subject_of(directory, services, cluster={"managers": 1, "workers": 1})
+    setup = Setup(audit_input, build_profiles(audit_input))
+    return replace(setup, baseline=observe(setup.build_job(Baseline())))
 
 
 @pytest.mark.parametrize(
@@ -41,10 +41,10 @@ def set_up(directory, **keys):
 )
 def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
     report = audited(tmp_path, {"app": {"image": "app:1", **keys}})
-    (outcome,) = outcomes(report, "outage")
+    (outcome,) = build_ci_outcomes(report, "outage")
     assert outcome.status == "undecided"
-    page = audit_page(report, Path(), InProcess()).html
-    lines = "\n".join(text(report, Path()))
+    page = render_audit_page(report, Path(), InProcess()).html
+    lines = "\n".join(format_report(report, Path()))
     for output in (outcome.message, report.to_json()["unchecked"][0], lines, page):
         assert f"app, since it {reason}" in output
 
@@ -52,35 +52,39 @@ def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
 @pytest.mark.parametrize("image", ["library/nginx:1", "docker.io/nginx@sha256:" + "a" * 64])
 def test_a_release_is_broken_however_the_image_is_spelt(tmp_path, image):
     setup = set_up(tmp_path, image=image)
-    (finding,) = findings(setup, {BROKEN: observe(setup.job(BROKEN))})
+    (finding,) = build_findings(setup, {BROKEN: observe(setup.build_job(BROKEN))})
     assert (finding.check, finding.severity) == ("broken-release", "outage")
 
 
 @pytest.mark.parametrize(
-    ("experiment", "instead", "doubt"),
+    ("experiment", "instead", "incomplete_reason"),
     [
         (BROKEN, Baseline(), "no task of the new image started"),
         (Release("web", "slow", MINUTE), Release("web", "slow"), "behaved like a good one"),
         (Crash(("w1",)), Baseline(), "w1 kept running"),
     ],
 )
-def test_an_experiment_without_its_fault_has_no_result(tmp_path, experiment, instead, doubt):
+def test_an_experiment_without_its_fault_has_no_result(
+    tmp_path, experiment, instead, incomplete_reason
+):
     setup = set_up(tmp_path)
-    seen = observe(replace(setup.job(experiment), scenario=setup.job(instead).scenario))
-    assert doubt in seen.doubt
-    assert not seen.is_conclusive
+    result = observe(
+        replace(setup.build_job(experiment), scenario=setup.build_job(instead).scenario)
+    )
+    assert incomplete_reason in result.incomplete_reason
+    assert not result.is_conclusive
 
 
 def test_an_exit_must_find_its_container(tmp_path):
-    job = set_up(tmp_path).job(Exits("web"))
-    seen = observe(replace(job, scenario=job.scenario.replace("web.1", "web.2")))
-    assert (seen.is_conclusive, "web.2" in seen.doubt) == (False, True)
+    job = set_up(tmp_path).build_job(TaskExit("web"))
+    result = observe(replace(job, scenario=job.scenario.replace("web.1", "web.2")))
+    assert (result.is_conclusive, "web.2" in result.incomplete_reason) == (False, True)
 
 
 def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
-    job = set_up(tmp_path, deploy={"replicas": 2}).job(Crash(("w1",)))
-    seen = observe(replace(job, fault=NodesFail(("w1",), gathered=("web",))))
-    assert seen.doubt == "web could not be moved there first"
+    job = set_up(tmp_path, deploy={"replicas": 2}).build_job(Crash(("w1",)))
+    result = observe(replace(job, fault=ExpectedNodeFailure(("w1",), colocated=("web",))))
+    assert result.incomplete_reason == "web could not be moved to the target nodes before the crash"
 
 
 @pytest.mark.parametrize(
@@ -88,16 +92,16 @@ def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
     [
         ({"stop_grace_period": "9999h"}, BROKEN),
         ({"deploy": {"update_config": {"monitor": "9999h"}}}, Release("web", "good")),
-        ({"deploy": {"restart_policy": {"delay": "9999h"}}}, Exits("web", 1, times=2)),
+        ({"deploy": {"restart_policy": {"delay": "9999h"}}}, TaskExit("web", 1, times=2)),
         ({"stop_grace_period": "9999h", "sysctls": {"vm.swappiness": 1}}, Baseline()),
     ],
 )
 def test_no_wait_outlasts_the_time_limit(tmp_path, monkeypatch, keys, experiment):
-    monkeypatch.setattr(observation, "LONGEST", MINUTE)
+    monkeypatch.setattr(observation, "TIME_LIMIT", MINUTE)
     setup = set_up(tmp_path, **keys)
-    seen = observe(setup.job(experiment))
-    assert "limit of 1m" in seen.doubt
-    assert findings(setup, {experiment: seen}) == []
+    result = observe(setup.build_job(experiment))
+    assert "limit of 1m" in result.incomplete_reason
+    assert build_findings(setup, {experiment: result}) == []
 
 
 def test_audit_and_plan_stop_at_the_step_limit(tmp_path, monkeypatch):

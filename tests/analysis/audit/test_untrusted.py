@@ -1,4 +1,4 @@
-"""An audit of an untrusted pull request gives away no secret and no private file."""
+"""An audit of an untrusted pull request leaks no secret and no private file."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.audit.profiles import profiles
-from simswarm.analysis.audit.subject import read_subject
+from simswarm.analysis.audit.audit_input import read_audit_input
+from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.cli.app import run
-from simswarm.cli.variables import variable_settings
-from simswarm.scenario.inference import named_hosts
+from simswarm.cli.variables import build_variable_overrides
+from simswarm.scenario.inference import find_service_references
 from simswarm.scenario.services import Services
-from simswarm.scenario.text.confinement import find_project
+from simswarm.scenario.text.confinement import find_project_root
 from simswarm.swarm.base.errors import ScenarioError
 
 STACK = Path("stack.yml")
@@ -37,10 +37,12 @@ def write_stack(keys="", rest="", image="w:1"):
 def exposed(*env, **options) -> str:
     """Return all that an audit could print or save: its error, or the input of its experiments."""
     try:
-        subject = read_subject([STACK], None, variable_settings(env, None), **options)
+        audit_input = read_audit_input(
+            [STACK], None, build_variable_overrides(env, None), **options
+        )
     except ScenarioError as error:
         return f"error: {error} {getattr(error, 'problems', '')}"
-    text = f"{subject.scenario_data} {subject.scenario.services} {subject.warnings}"
+    text = f"{audit_input.scenario_data} {audit_input.scenario.services} {audit_input.warnings}"
     return text + str([base64.b64decode(data) for data in re.findall("'base64': '(.*?)'", text)])
 
 
@@ -60,7 +62,10 @@ def exposed(*env, **options) -> str:
 def test_a_secret_is_masked_wherever_it_is_interpolated(variable, keys):
     write_stack(keys.replace("V", variable.partition("=")[0]))
     found = exposed(variable)
-    assert "looks like a secret" in found or "docker refuses this with the value of" in found
+    assert (
+        "looks like a secret" in found
+        or "docker refuses this setting because of the value of" in found
+    )
     assert "hunter2" not in found
 
 
@@ -141,7 +146,7 @@ def test_a_link_on_the_command_line_needs_permission(capsys, before, path):
 
 
 def test_python_needs_permission_too():
-    with pytest.raises(ScenarioError, match="out of the project"):
+    with pytest.raises(ScenarioError, match="outside the project"):
         simswarm.audit("link")
     with pytest.raises(ScenarioError, match="expected a stack file"):
         simswarm.audit("link", allow_outside_files=True)
@@ -149,33 +154,35 @@ def test_python_needs_permission_too():
 
 def test_a_path_on_the_command_line_gives_no_access_to_its_neighbors():
     Path("../ci.env").write_text("TAG=1")
-    variables = variable_settings(None, [Path("../ci.env")])
+    variables = build_variable_overrides(None, [Path("../ci.env")])
     write_stack()
-    assert read_subject([STACK], None, variables).name == "stack"
+    assert read_audit_input([STACK], None, variables).name == "stack"
     write_stack("env_file: ../private")
-    with pytest.raises(ScenarioError, match="out of the project"):
-        read_subject([STACK], None, variables)
+    with pytest.raises(ScenarioError, match="outside the project"):
+        read_audit_input([STACK], None, variables)
 
 
 def test_the_project_is_the_checkout_or_the_current_directory_but_not_home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert find_project(Path("project/deploy/stack.yml")) == tmp_path / "project"
-    assert find_project(Path("deploy/stack.yml")) == tmp_path
+    assert find_project_root(Path("project/deploy/stack.yml")) == tmp_path / "project"
+    assert find_project_root(Path("deploy/stack.yml")) == tmp_path
     monkeypatch.setenv("HOME", str(tmp_path))
-    assert find_project(Path("deploy/stack.yml")) == tmp_path / "deploy"
+    assert find_project_root(Path("deploy/stack.yml")) == tmp_path / "deploy"
 
 
 def test_pgdata_in_an_env_file_is_analyzed():
     Path("db.env").write_text("PGDATA=/pgdata\n")
     write_stack("env_file: db.env, volumes: ['/a:/var/lib/postgresql/data']", image="postgres:16")
-    assert profiles(read_subject([STACK], None, {}))["web"].storage.lacks_volume
+    assert build_profiles(read_audit_input([STACK], None, {}))["web"].storage.is_volume_missing
 
 
 def test_a_secret_of_the_cluster_scenario_keeps_its_hosts():
     Path("on.yaml").write_text("simswarm: 1\nenv: {DSN: 'postgres://me:hunter2@db/app'}")
     write_stack("environment: [DSN]", "  db: {image: 'd:1'}")
-    services = Services(read_subject([STACK], Path("on.yaml"), {}).scenario)
-    assert [found.host for found in named_hosts(services.by_name["web"].spec, services)] == ["db"]
+    services = Services(read_audit_input([STACK], Path("on.yaml"), {}).scenario)
+    assert [
+        found.host for found in find_service_references(services.by_name["web"].spec, services)
+    ] == ["db"]
 
 
 @pytest.mark.slow

@@ -27,7 +27,9 @@ def test_every_service_finds_a_node(tmp_path, services):
     stack = tmp_path / "stack.yml"
     stack.write_text("\n".join(lines))
     found = plan_change(stack, stack)
-    assert [(one.name, one.before) for one in found.services] == [(name, 1) for name in services]
+    assert [(service.name, service.before) for service in found.services] == [
+        (name, 1) for name in services
+    ]
 
 
 def test_one_file_with_another_variable_is_a_change(tmp_path):
@@ -36,9 +38,9 @@ def test_one_file_with_another_variable_is_a_change(tmp_path):
         'version: "3.8"\nservices: {web: {image: "nginx:${TAG:?}"}, db: {image: "db:1"}}'
     )
     same = plan_change(stack, stack, env={"TAG": "2"})
-    assert [one.what for one in same.services] == ["unchanged", "unchanged"]
+    assert [service.what for service in same.services] == ["unchanged", "unchanged"]
     found = plan_change(stack, stack, env={"TAG": "2"}, old_env={"TAG": "1"})
-    assert [one.what for one in found.services] == ["update", "unchanged"]
+    assert [service.what for service in found.services] == ["update", "unchanged"]
 
 
 def test_the_files_of_each_side_are_merged(tmp_path):
@@ -76,7 +78,7 @@ def test_a_pinned_task_stays_with_its_data(tmp_path, pin):
 
 def test_a_renamed_volume_is_named(tmp_path):
     plan = planned(tmp_path, DB, DB.replace("data", "other"))
-    assert plan.data_left_behind == ("db gets another volume at /d; its data is in data",)
+    assert plan.data_left_behind == ("db gets a different volume at /d; its data is in data",)
 
 
 @pytest.mark.parametrize(
@@ -87,7 +89,7 @@ def test_a_renamed_volume_is_named(tmp_path):
         "environment: [PASSWORD=x], networks: [default]",
     ],
 )
-def test_the_same_spec_in_other_words_restarts_nothing(tmp_path, keys):
+def test_an_equivalent_spec_restarts_nothing(tmp_path, keys):
     (tmp_path / "a.env").write_text("PASSWORD=x")
     old = f"{DB}, environment: [PASSWORD=x]"
     assert planned(tmp_path, old, f"{DB}, {keys}", env={"PASSWORD": "x"}).services[0].replaced == 0
@@ -107,12 +109,12 @@ OWN = "volumes: {data: {}}\nnetworks: {net: {}}\nsecrets: {pw: {file: pw}}"
 @pytest.mark.parametrize(
     ("own", "assumed", "left"),
     [
-        ("data: {}", (), "db gets another volume at /d; its data is in STACK_data"),
+        ("data: {}", (), "db gets a different volume at /d; its data is in STACK_data"),
         ("net: {}", ("network net",), "db "),
         ("pw: {file: pw}", ("secret pw",), "db "),
     ],
 )
-def test_an_external_object_is_another_one_than_that_of_the_stack(tmp_path, own, assumed, left):
+def test_an_external_object_is_distinct_from_the_stacks_own_object(tmp_path, own, assumed, left):
     external = OWN.replace(own, own.partition(":")[0] + ": {external: true}")
     plan = planned_files(tmp_path, USES + OWN, USES + external)
     assert (plan.services[0].replaced, plan.assumed) == (1, assumed)
@@ -159,7 +161,10 @@ def test_the_assumed_nodes_have_what_the_old_stack_needs(tmp_path, keys, running
 def test_a_job_ends_and_runs_again_while_a_service_of_its_image_stays(tmp_path):
     text = "services: {web: {image: 'a:1'}, job: {image: 'a:1', deploy: {mode: replicated-job}}}"
     plan = planned_files(tmp_path, text, text, client="28")
-    assert [(one.is_job, len(one.restarts)) for one in plan.services] == [(False, 0), (True, 1)]
+    assert [(service.is_job, len(service.restarts)) for service in plan.services] == [
+        (False, 0),
+        (True, 1),
+    ]
     assert not plan.unsettled
 
 

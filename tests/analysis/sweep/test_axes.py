@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.axes import axis_of
+from simswarm.analysis.sweep.axes import build_axis
 from simswarm.cli.app import run
 from simswarm.scenario.shipped import find_scenario
 
@@ -29,13 +29,13 @@ sweep: {seeds: 1..2, measure: [up]}
 def test_the_limit_is_as_far_from_the_measured_value_as_the_margin_says():
     done = simswarm.run(SCENARIO)
     for outcome in done.expectations:
-        limit = axis_of(done.scenario, outcome.name).limit
+        limit = build_axis(done.scenario, outcome.name).limit
         assert abs(limit - outcome.measured) == pytest.approx(outcome.margin), outcome
 
 
 def test_broken_connections_have_their_own_axis():
     scenario = simswarm.load_scenario(find_scenario("idle-connections-break"))
-    assert axis_of(scenario, "10 idle minutes don't") == ("broken connections", 0)
+    assert build_axis(scenario, "10 idle minutes don't") == ("broken connections", 0)
 
 
 def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):

@@ -6,24 +6,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simswarm.analysis.sweep.job import cells, measure, split_runs
+from simswarm.analysis.sweep.job import expand_grid, measure, split_runs
 from simswarm.analysis.sweep.sweep import plan
-from simswarm.runner.journal import Journal, run_parameters
+from simswarm.runner.journal import Journal, build_run_parameters
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 
-PARAMETERS = run_parameters(scenario="abc", cells=["all"])
+PARAMETERS = build_run_parameters(scenario="abc", cells=["all"])
 
 
 def test_cells_are_every_combination_in_the_order_of_the_file():
     grid = {"cluster.managers": [3, 5], "cluster.network": ["lan", "wan"]}
-    assert [cell.words for cell in cells(grid)] == [
+    assert [cell.label for cell in expand_grid(grid)] == [
         "cluster.managers=3, cluster.network=lan",
         "cluster.managers=3, cluster.network=wan",
         "cluster.managers=5, cluster.network=lan",
         "cluster.managers=5, cluster.network=wan",
     ]
-    assert [cell.words for cell in cells({})] == ["all"]
+    assert [cell.label for cell in expand_grid({})] == ["all"]
 
 
 @given(
@@ -32,7 +32,7 @@ def test_cells_are_every_combination_in_the_order_of_the_file():
     st.sets(st.tuples(st.integers(0, 3), st.integers(1, 30))),
     st.integers(1, 7),
 )
-def test_jobs_cover_exactly_what_is_left(count, seeds, done, size):
+def test_jobs_cover_exactly_the_remaining_runs(count, seeds, done, size):
     left = [
         (cell, seed)
         for cell, chunk in split_runs(count, sorted(seeds), done, size)
@@ -56,7 +56,7 @@ def test_a_stopped_sweep_continues_after_its_journal(tmp_path):
 def test_a_journal_of_another_sweep_is_refused(tmp_path):
     Journal(tmp_path).open(PARAMETERS)
     with pytest.raises(FailedPrecondition, match="another scenario"):
-        Journal(tmp_path).open(run_parameters(scenario="other", cells=["all"]))
+        Journal(tmp_path).open(build_run_parameters(scenario="other", cells=["all"]))
 
 
 RESULT = {

@@ -1,4 +1,4 @@
-"""Sweeps and hunts as processes: two in one folder, killed ones, and Ctrl-C."""
+"""Sweeps and hunts as processes: concurrent use of a directory, kills, and Ctrl-C."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 
 ENDLESS = {
     "sweep": ("sweep", "leader-crash", "--seeds", "1..100000", "--set", "until=25s"),
-    "hunt": ("hunt", "--profile", "calm", "--seeds", "1..100000"),
+    "hunt": ("hunt", "--profile", "no-faults", "--seeds", "1..100000"),
 }
 PATIENCE = 120
 """Seconds after which a process counts as stuck, even on a busy machine."""
@@ -76,7 +76,7 @@ def of_session(session: int) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", ENDLESS)
-def test_a_second_sweep_in_the_same_folder_is_refused(begin, tmp_path, kind):
+def test_a_second_sweep_in_the_same_directory_is_refused(begin, tmp_path, kind):
     begin(*ENDLESS[kind])
     until(is_under_way(tmp_path))
     second, said = begin(*ENDLESS[kind])

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.sweep.job import Cell, measure, run_job
-from simswarm.analysis.sweep.sensitivity import judge_run
+from simswarm.analysis.sweep.sensitivity import evaluate_cell
 from simswarm.analysis.sweep.sweep import plan, sample
-from simswarm.live.validate.prediction import predictions
-from simswarm.live.validate.runs import simulate_here
-from simswarm.live.validate.showing import simulated_text
+from simswarm.live.validate.formatting import format_simulated_cell
+from simswarm.live.validate.prediction import evaluate_predictions
+from simswarm.live.validate.runs import simulate_in_process
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
@@ -27,7 +27,7 @@ LATE = pytest.approx(91, abs=1)
 
 
 def sweep_row(**settings):
-    (job,) = plan(load_scenario(SLOW_PULL, settings), [1]).jobs(1)
+    (job,) = plan(load_scenario(SLOW_PULL, settings), [1]).build_jobs(1)
     return run_job(job)[0]
 
 
@@ -61,9 +61,11 @@ def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
     run = ScenarioRunner(load_scenario(text)).run()
     assert run.expectations[0].message.endswith("still down at the end")
     assert measure(run.result, "availability") == (None, 30)
-    assert judge_run(text, Cell(()), 1) == {"web available": (False, 30, True)}
-    (prediction,) = predictions(load_scenario(text), simulate_here(text, [1]), [], {})
-    assert simulated_text(prediction) == "fail > 30 s"
+    assert evaluate_cell(text, Cell(()), 1) == {"web available": (False, 30, True)}
+    (prediction,) = evaluate_predictions(
+        load_scenario(text), simulate_in_process(text, [1]), [], {}
+    )
+    assert format_simulated_cell(prediction) == "fail > 30 s"
 
 
 def test_a_downtime_in_a_fixed_window_is_exact():
@@ -99,17 +101,19 @@ def test_a_swarm_that_keeps_its_leader_waits_for_no_election():
 )
 def test_a_time_after_an_event_that_did_not_happen_has_no_bound(event):
     row = sweep_row(events=[{"id": "x", **event}], expect=[{"converged": {"after": "x"}}])
-    assert sample([row], "converged").words.endswith("p99 -  nothing to measure in 1 run")
+    assert sample([row], "converged").summary.endswith("p99 -  nothing to measure in 1 run")
 
 
 def test_sensitivity_measures_a_late_time_and_keeps_the_verdict():
     text = SLOW_PULL.replace("within: 10s", "")
-    assert judge_run(text, Cell(()), 1) == {"converged": (False, LATE, False)}
-    assert judge_run(text, Cell((("until", "30s"),)), 1) == {"converged": (False, 25, True)}
+    assert evaluate_cell(text, Cell(()), 1) == {"converged": (False, LATE, False)}
+    assert evaluate_cell(text, Cell((("until", "30s"),)), 1) == {"converged": (False, 25, True)}
 
 
 @pytest.mark.parametrize(("until", "shown"), [("", "fail 91."), ("until: 30s", "fail > 25 s")])
 def test_validate_shows_a_late_time_or_its_bound(until, shown):
     text = SLOW_PULL + until
-    (prediction,) = predictions(load_scenario(text), simulate_here(text, [1]), [], {})
-    assert simulated_text(prediction).startswith(shown)
+    (prediction,) = evaluate_predictions(
+        load_scenario(text), simulate_in_process(text, [1]), [], {}
+    )
+    assert format_simulated_cell(prediction).startswith(shown)

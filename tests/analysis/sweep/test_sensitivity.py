@@ -1,4 +1,4 @@
-"""Inputs that change a verdict, and the values at which they do."""
+"""Sensitivity analysis finds the inputs that change a verdict, and their thresholds."""
 
 import json
 import re
@@ -7,19 +7,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from simswarm.analysis.sweep.inputs import Skipped, inputs
-from simswarm.analysis.sweep.job import cell_scenario
+from simswarm.analysis.sweep.inputs import SkippedInput, list_inputs
+from simswarm.analysis.sweep.job import load_cell_scenario
 from simswarm.analysis.sweep.sensitivity import (
     Effect,
     Sensitivity,
+    evaluate_cell,
     format_time,
-    judge_run,
-    survey_run,
+    run_baseline,
 )
 from simswarm.cli.app import run
 from simswarm.runner import executor
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import ScenarioError
 
 FILE = """
@@ -36,7 +36,7 @@ expect:
 
 def effects(text: str) -> dict[str, Effect]:
     with ThreadPoolExecutor(1) as pool:
-        found = Sensitivity(load_scenario(text, runnable=True), [1], pool).effects()
+        found = Sensitivity(load_scenario(text, runnable=True), [1], pool).measure_effects()
     return {effect.input.path: effect for effect in found}
 
 
@@ -49,11 +49,11 @@ def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
     # 3 s less a pull of 1 s and what the managers take
     assert 1.4e9 < flip.value < 2e9
     assert found["cluster.dispatcher_heartbeat"].flips == ()
-    assert found["cluster.network.latency"].input.guessed
+    assert found["cluster.network.latency"].input.assumed
 
 
 @pytest.mark.slow
-def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
+def test_a_failing_verdict_reports_the_value_at_which_it_would_pass() -> None:
     found = effects(FILE.replace("pull: 1s", "pull: 4s"))
     [flip] = found['images["web:1"].pull'].flips
     assert (flip.holds_now, flip.below) == (False, True)
@@ -70,7 +70,7 @@ def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeyp
     printed = capsys.readouterr()
     failure = json.loads(printed.out)["failures"][0]
     assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull="3s"', [2])
-    assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
+    assert f"NOT PASSED  seed 2 with {failure['cell']}\n  again  {failure['again']}" in printed.err
     assert run(shlex.split(failure["again"])[1:]) == 1
 
 
@@ -90,12 +90,14 @@ expect: [{name: served, availability: {service: web, failed_requests: 12, during
 """
 
 
-def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
+def test_every_assumption_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
     scenario = load_scenario(UPDATE)
-    run = survey_run(lock(scenario), 1)
-    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
-    assert {guess.key for guess in run.guesses} - set(found) == {"cluster.network"}
-    tried = {path: one.others for path, one in found.items() if not isinstance(one, Skipped)}
+    run = run_baseline(format_locked_scenario(scenario), 1)
+    found = {one.path: one for one in list_inputs(scenario, run.usage, run.assumptions)}
+    assert {assumption.key for assumption in run.assumptions} - set(found) == {"cluster.network"}
+    tried = {
+        path: one.alternatives for path, one in found.items() if not isinstance(one, SkippedInput)
+    }
     assert tried['images["web:2"].listen'] == (0, 0.5e9, 5e9, 10e9)
     assert tried['images["web:1"].sigterm'] == ("finish", "ignore")
     assert tried["traffic.0.balancer"] == ("dns", "perfect")
@@ -107,7 +109,9 @@ def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
     assert found['images["db:1"].pull'].reason == "the image started only before time 0"
     assert found["applications.idle.takes"].reason == "no request reached the service"
     for path, values in tried.items():
-        cell_scenario(lock(scenario), found[path].cell(values[0]))  # raises if it isn't accepted
+        load_cell_scenario(
+            format_locked_scenario(scenario), found[path].build_cell(values[0])
+        )  # raises if it isn't accepted
 
 
 def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -> None:
@@ -115,26 +119,28 @@ def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -
     stack = f"stack: {{services: {{once: {{image: 'once:1', deploy: {deploy}}}}}}}"
     expect = "expect: [{name: done, eventually: services.once.completed == 1, within: 12s}]"
     scenario = load_scenario(f"simswarm: 1\nuntil: 13s\n{stack}\n{expect}")
-    run = survey_run(lock(scenario), 1)
-    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
+    run = run_baseline(format_locked_scenario(scenario), 1)
+    found = {one.path: one for one in list_inputs(scenario, run.usage, run.assumptions)}
     job = found['images["once:1"].job']
-    assert job.guessed
+    assert job.assumed
     assert run.verdicts["done"][0]
-    assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["done"][0]
+    assert not evaluate_cell(
+        format_locked_scenario(scenario), job.build_cell(job.alternatives[-1]), 1
+    )["done"][0]
     reasons = {one.reason for path, one in found.items() if ".labels" in path}
-    assert reasons == {"the stack can't run without it"}
+    assert reasons == {"the stack can't run without this setting"}
 
 
 @pytest.mark.slow
-def test_guesses_that_decide_a_verdict_are_named(tmp_path, monkeypatch, capsys) -> None:
+def test_assumptions_that_decide_a_verdict_are_named(tmp_path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     pool = executor.Workers(ThreadPoolExecutor(1), 1)
     monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
     (tmp_path / "update.yaml").write_text(UPDATE)
     assert run(["sensitivity", "update.yaml", "--seeds", "1..1"]) == 0
     out = capsys.readouterr().out
-    assert re.search(r"web:2\"\].listen +2 s \(a guess\) +'served' holds while it is < ", out)
-    assert re.search(r"node.memory +8g \(a guess\) +'served' would not hold with 4096m\n", out)
+    assert re.search(r"web:2\"\].listen +2 s \(assumed\) +'served' passes while it is < ", out)
+    assert re.search(r"node.memory +8g \(assumed\) +'served' would fail with 4096m\n", out)
     assert "skipped, because no request reached the service: applications.idle.takes\n" in out
 
 

@@ -39,7 +39,7 @@ def table_of(cells):
     return Table("made-up", ("loss",), ("up",), rows, None)
 
 
-def test_runs_that_never_got_there_are_infinite_and_count_in_quantiles():
+def test_censored_runs_are_infinite_and_count_in_quantiles():
     table = table_of({"1%": [1.0, 2.0, "never", "never"]})
     assert table["up"].tolist() == [1, 2, inf, inf]
     assert table["up.censored"].tolist() == [False, False, True, True]
@@ -101,7 +101,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         ({"seeds": [1.5]}, ValueError, "expected a number of seeds"),
         ({"seeds": "b..a"}, ValueError, "expected a number of seeds"),
         ({"grid": {TICK: 3}}, ValueError, "needs a list of values"),
-        ({"grid": {TICK: [3, 3]}}, ValueError, "has a value twice"),
+        ({"grid": {TICK: [3, 3]}}, ValueError, "has duplicate values"),
         ({"grid": {"env.DB_PASSWORD": ["a", "b"]}}, ScenarioError, "seems to be a secret"),
         ({"grid": {"cluster.manager": [3]}}, ScenarioError, "managers"),
         ({"grid": {"cluster.managers": [0]}}, ScenarioError, "^the argument 'grid': "),
@@ -125,7 +125,7 @@ def test_a_script_needs_no_guard_and_leaves_no_files(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_command_plots_a_folder_as_python_plots_its_table(tmp_path):
+def test_the_command_plots_a_directory_as_python_plots_its_table(tmp_path):
     folder = tmp_path / "sweep"
     table = simswarm.sweep(SCENARIO, np.arange(1, 3), {TICK: np.array([3, 30])}, jobs=1, out=folder)
     assert table[TICK].tolist() == [3, 3, 30, 30]

@@ -1,6 +1,7 @@
-"""The meaning of linearizability, spelled out: every order is tried, nothing is remembered.
+"""A brute-force linearizability checker that tries every order, without memoization.
 
-Written apart from the checker, on plain JSON values, for histories of a handful of operations.
+It is independent of the real checker, works on plain JSON values, and is only fast enough for
+histories of a few operations.
 """
 
 from __future__ import annotations
@@ -83,7 +84,7 @@ def linearizable(history: Sequence[Operation], first: Any = None) -> bool:
     return explained(ended, unknown, first)
 
 
-def shortest_window(history: Sequence[Operation], first: Any = None) -> int | None:
+def find_shortest_window(history: Sequence[Operation], first: Any = None) -> int | None:
     """Return the number of operations in the shortest failing window of a key; all times must
     differ."""
     ended = [operation for operation in history if operation.end is not None]

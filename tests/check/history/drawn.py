@@ -1,4 +1,4 @@
-"""Hypothesis strategies: histories at random, and such as a real register could have given."""
+"""Hypothesis strategies for arbitrary histories, and for histories of a correct register."""
 
 from __future__ import annotations
 

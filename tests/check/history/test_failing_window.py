@@ -1,4 +1,4 @@
-"""The window that is shown fails by itself, and none is shorter."""
+"""The reported window of a non-linearizable history fails on its own, and is minimal."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 
 from simswarm.check.history import Register, check
-from tests.check.history.bruteforce import begin_of, inside_of, shortest_window, window_fails
+from tests.check.history.bruteforce import begin_of, find_shortest_window, inside_of, window_fails
 from tests.check.history.drawn import good_histories, random_histories
 from tests.check.history.test_linearizability import append, cas, read, write
 
@@ -18,7 +18,7 @@ MANY = settings(max_examples=max(250, settings().max_examples))
 @given(random_histories(ties=False))
 def test_no_failing_window_is_shorter_than_the_one_shown(history):
     window = check(history).window
-    assert (window and len(window.operations)) == shortest_window(history)
+    assert (window and len(window.operations)) == find_shortest_window(history)
 
 
 @pytest.mark.slow
@@ -26,7 +26,7 @@ def test_no_failing_window_is_shorter_than_the_one_shown(history):
 @given(random_histories(ops=("read", "cas"), ties=False))
 def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
     window = check(history).window
-    assert (window and len(window.operations)) == shortest_window(history)
+    assert (window and len(window.operations)) == find_shortest_window(history)
 
 
 @pytest.mark.slow
@@ -34,25 +34,25 @@ def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
 @given(random_histories(of="list", ops=("read", "append", "write"), ties=False))
 def test_no_failing_window_of_a_list_is_shorter_than_the_one_shown(history):
     window = check(history, Register([])).window
-    assert (window and len(window.operations)) == shortest_window(history, [])
+    assert (window and len(window.operations)) == find_shortest_window(history, [])
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append", "cas"), ties=False))
-def test_the_window_of_a_text_with_swaps_fails_by_definition(history):
+def test_the_window_of_a_string_with_swaps_fails_by_definition(history):
     window = check(history, Register("")).window
     if window is not None:
-        end = max(one.end for one in window.operations if one.end is not None)
+        end = max(operation.end for operation in window.operations if operation.end is not None)
         assert window_fails(history, begin_of(history, window.operations), end, "")
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append", "write"), ties=False))
-def test_no_failing_window_of_a_text_is_shorter_than_the_one_shown(history):
+def test_no_failing_window_of_a_string_is_shorter_than_the_one_shown(history):
     window = check(history, Register("")).window
-    assert (window and len(window.operations)) == shortest_window(history, "")
+    assert (window and len(window.operations)) == find_shortest_window(history, "")
 
 
 @pytest.mark.slow
@@ -64,7 +64,7 @@ def test_the_window_shown_fails_by_definition_and_is_contiguous(history):
         return
     begin = begin_of(history, window.operations)
     assert begin == float("-inf") or not window.from_beginning
-    end = max(one.end for one in window.operations if one.end is not None)
+    end = max(operation.end for operation in window.operations if operation.end is not None)
     assert window_fails(history, begin, end, None)
     inside = sorted(inside_of(history, begin, end), key=lambda one: one.start)
     assert tuple(inside) == window.operations
@@ -74,7 +74,7 @@ def test_the_window_shown_fails_by_definition_and_is_contiguous(history):
 
 @pytest.mark.slow
 @given(good_histories(size=25))
-def test_a_fault_between_good_times_is_cut_out(history):
+def test_an_anomaly_between_valid_operations_is_isolated(history):
     last = max(one.end or one.start for one in history) + 1
     fault = [write(8, last, last + 1), write(9, last + 2, last + 3), read(8, last + 4, last + 5)]
     again = [write(n, last + 10 * n, last + 10 * n + 5) for n in range(1, 30)]
@@ -84,7 +84,7 @@ def test_a_fault_between_good_times_is_cut_out(history):
     assert window.shortest
 
 
-def test_a_value_that_nobody_wrote_is_a_window_of_one():
+def test_a_read_of_an_unwritten_value_is_a_window_of_one_operation():
     good = [
         one
         for n in range(20)
@@ -104,13 +104,13 @@ def test_the_shortest_window_of_all_keys_is_shown():
     assert window.key == "y"
 
 
-def test_a_text_that_shrinks_is_a_window_of_two_reads():
+def test_a_string_that_shrinks_is_a_window_of_two_reads():
     history = [append(letter, 10 * n, 10 * n + 1) for n, letter in enumerate("abcdefgh")]
     history += [read("abc"[: n + 1], 10 * n + 2, 10 * n + 3) for n in range(3)]
     history += [read("abcdefgh", 80, 81), read("abcdefg", 82, 83)]
     window = check(history).window
     assert window is not None
-    assert [one.output for one in window.operations] == ["abcdefgh", "abcdefg"]
+    assert [operation.output for operation in window.operations] == ["abcdefgh", "abcdefg"]
 
 
 def test_operations_that_cannot_change_anything_are_not_shown_around():

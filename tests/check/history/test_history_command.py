@@ -1,7 +1,7 @@
-"""`python -m simswarm.check.history`: what it prints for small histories, word for word.
+"""Golden tests for the output of `python -m simswarm.check.history`.
 
-Each `tests/data/histories/NAME.ndjson` has a `NAME.txt` beside it: the exit code, then what was
-printed. `SIMSWARM_REWRITE_GOLDEN=1` writes them anew, to be read before they are committed.
+Each `tests/data/histories/NAME.ndjson` has a `NAME.txt` with the expected exit code, followed by
+the expected output. `SIMSWARM_REWRITE_GOLDEN=1` regenerates them; review them before committing.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ def test_standard_input_is_read(capsys, monkeypatch):
     assert "line 1" in out
 
 
-def test_a_mark_at_the_beginning_and_windows_line_ends_are_no_mistakes(capsys, tmp_path):
+def test_a_byte_order_mark_and_crlf_line_endings_are_accepted(capsys, tmp_path):
     path = tmp_path / "windows.ndjson"
     line = b'{"client": 1, "op": "read", "key": "x", "output": null, "start": 0, "end": 1}'
     path.write_bytes(b"\xef\xbb\xbf" + line + b"\r\n\r\n" + line + b"\r\n")
@@ -117,7 +117,7 @@ def test_a_mark_at_the_beginning_and_windows_line_ends_are_no_mistakes(capsys, t
         (b'{"client": 1, "op": "read", "key": ' + b"9" * 5000 + b"}", "1:1", "digits"),
     ],
 )  # fmt: skip
-def test_bad_bytes_are_refused_with_their_place(content, place, words, capsys, tmp_path):
+def test_bad_bytes_are_refused_with_their_location(content, place, words, capsys, tmp_path):
     path = tmp_path / "bad.ndjson"
     path.write_bytes(content)
     code, out, err = run(capsys, str(path))
@@ -146,14 +146,14 @@ def test_only_the_first_mistakes_are_listed(capsys, tmp_path):
     assert err.endswith("and 30 more\n")
 
 
-def test_a_file_that_is_not_there_is_bad_usage(capsys, tmp_path):
+def test_a_file_that_is_missing_is_bad_usage(capsys, tmp_path):
     code, out, err = run(capsys, str(tmp_path / "none.ndjson"))
     assert (code, out) == (2, "")
     assert "No such file" in err
 
 
 @pytest.mark.parametrize("arguments", [[], ["x", "--steps", "0"], ["x", "--initial", "{"]])
-def test_bad_usage_ends_in_code_2(arguments, capsys):
+def test_bad_usage_exits_with_code_2(arguments, capsys):
     with pytest.raises(SystemExit) as ended:
         main(arguments)
     assert ended.value.code == 2

@@ -1,4 +1,4 @@
-"""The benchmark `histories`: logs of two forms become histories, verdicts are compared."""
+"""The `histories` benchmark converts two log formats to histories, and compares the verdicts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_known_verdicts_agree(capsys):
     assert "3 histories, 3 of 3 known verdicts agree" in capsys.readouterr().out
 
 
-def test_a_disagreement_is_named_and_ends_in_code_1(copy, capsys):
+def test_a_disagreement_is_named_and_exits_with_code_1(copy, capsys):
     text = (copy / "expected.csv").read_text()
     (copy / "expected.csv").write_text(text.replace("small.log,", "small.log,not "))
     assert main([str(copy)]) == 1
@@ -80,6 +80,6 @@ def test_a_line_of_unknown_format_is_refused_with_its_number(copy, line, capsys)
     assert f"{path}:16: " in capsys.readouterr().err
 
 
-def test_a_folder_without_logs_is_bad_usage(tmp_path, capsys):
+def test_a_directory_without_logs_is_bad_usage(tmp_path, capsys):
     assert main([str(tmp_path)]) == 2
     assert "no *.log" in capsys.readouterr().err

@@ -1,5 +1,7 @@
-"""The checker agrees with the definition of linearizability, on histories small enough to try every
-order (`bruteforce`), and with what is true of all histories on larger ones."""
+"""The linearizability checker agrees with a brute-force checker on small histories.
+
+Larger histories are tested with properties that hold for all histories.
+"""
 
 from __future__ import annotations
 
@@ -45,42 +47,42 @@ def within(one, other):
 @pytest.mark.slow
 @MANY
 @given(random_histories())
-def test_any_history_of_a_register_is_judged_by_definition(history):
+def test_any_history_of_a_register_gets_the_brute_force_verdict(history):
     assert bool(check(history)) == linearizable(history)
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(of="text"))
-def test_any_history_of_a_text_is_judged_by_definition(history):
+def test_any_history_of_a_string_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append")))
-def test_any_history_of_a_text_that_only_grows_is_judged_by_definition(history):
+def test_any_history_of_an_append_only_string_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(of="list"))
-def test_any_history_of_a_list_is_judged_by_definition(history):
+def test_any_history_of_a_list_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register([]))) == linearizable(history, [])
 
 
 @pytest.mark.slow
 @MANY
 @given(random_histories(keys=("x", "y", "z")))
-def test_any_history_of_several_keys_is_judged_by_definition(history):
+def test_any_history_of_several_keys_gets_the_brute_force_verdict(history):
     assert bool(check(history)) == linearizable(history)
 
 
 @pytest.mark.slow
 @MANY
 @given(good_histories(), st.data())
-def test_a_history_with_one_answer_changed_is_judged_by_definition(history, data):
+def test_a_history_with_one_response_changed_gets_the_brute_force_verdict(history, data):
     place = data.draw(st.integers(0, len(history) - 1))
     one = history[place]
     if one.op == "cas":
@@ -95,32 +97,32 @@ def test_a_history_with_one_answer_changed_is_judged_by_definition(history, data
 
 @pytest.mark.slow
 @given(good_histories(size=30, keys=("x", "y")))
-def test_what_a_register_did_is_linearizable(history):
+def test_a_history_of_a_real_register_is_linearizable(history):
     assert check(history)
 
 
 @pytest.mark.slow
 @given(good_histories(size=30, keys=("x", "y"), of="text"))
-def test_what_a_text_did_is_linearizable(history):
+def test_a_history_of_a_real_string_is_linearizable(history):
     assert check(history, Register(""))
 
 
 @pytest.mark.slow
 @given(good_histories(size=30, of="text", ops=("read", "append")))
-def test_what_a_text_that_only_grows_did_is_linearizable(history):
+def test_a_history_of_a_real_append_only_string_is_linearizable(history):
     assert check(history, Register(""))
 
 
 @pytest.mark.slow
 @given(good_histories(size=30, of="list"))
-def test_what_a_list_did_is_linearizable(history):
+def test_a_history_of_a_real_list_is_linearizable(history):
     assert check(history, Register([]))
 
 
 @pytest.mark.slow
 @MANY
 @given(good_histories(of="text"), st.data())
-def test_a_history_of_a_text_with_one_answer_changed_is_judged_by_definition(history, data):
+def test_a_string_history_with_one_changed_response_gets_the_brute_force_verdict(history, data):
     place = data.draw(st.integers(0, len(history) - 1))
     if history[place].op == "read":
         seen = data.draw(st.sampled_from(("", "a", "b", "ab", "ba")))
@@ -156,7 +158,7 @@ def test_a_stale_read_at_the_end_is_caught(history, value):
     ]
     window = check(history).window
     assert window is not None
-    assert {one.output for one in window.operations} == {None, 50}
+    assert {operation.output for operation in window.operations} == {None, 50}
     assert len(window.operations) == 2
 
 
@@ -173,7 +175,7 @@ def test_a_history_is_linearizable_if_and_only_if_each_key_is(history):
 
 @pytest.mark.slow
 @given(random_histories(size=10), st.randoms(use_true_random=False))
-def test_the_order_of_the_lines_means_nothing(history, chance):
+def test_the_order_of_the_lines_is_irrelevant(history, chance):
     shuffled = list(history)
     chance.shuffle(shuffled)
     assert check(shuffled).result == check(history).result
@@ -249,7 +251,7 @@ def test_the_output_of_an_unanswered_operation_is_ignored():
 # times
 
 
-def test_operations_that_touch_overlap():
+def test_operations_with_a_shared_endpoint_are_concurrent():
     assert check([write(1, 0, 5), read(None, 5, 6)])
     assert not check([write(1, 0, 5), read(None, 6, 7)])
 
@@ -286,14 +288,14 @@ def test_values_are_equal_as_json(written, seen, same):
     assert bool(check([write(written, 0, 1), cas(seen, 5, True, 2, 3)])) == same
 
 
-def test_the_initial_value_is_the_models():
+def test_the_initial_value_comes_from_the_model():
     assert check([read(None, 0, 1)])
     assert check([read(7, 0, 1)], Register(7))
     assert not check([read(7, 0, 1)], Register)
     assert check([cas(None, 1, True, 0, 1), read(1, 2, 3)])
 
 
-def test_to_text_that_grows_null_is_empty():
+def test_null_counts_as_empty_when_appending_to_a_string():
     history = [read(None, 0, 1), read("", 1, 2), append("a", 3, 4), read("a", 5, 6)]
     assert check(history)
     assert check([*history, read("", 0, 1, key="never appended to")])
@@ -399,7 +401,7 @@ def test_a_verdict_is_true_only_if_linearizable():
     [
         (did("delete", 0, 1), "unknown op 'delete'"),
         (did("cas", 0, 1, given=[1], output=True), "an old and a new value"),
-        (did("cas", 0, 1, given=[1, 2]), "neither true nor false"),
+        (did("cas", 0, 1, given=[1, 2]), "must be true or false"),
         (write(1, 2, 1), "before it starts"),
         (write(1, float("nan"), 1), "start is not a number"),
         (write(1, 0, float("inf")), "neither a number nor null"),

@@ -43,8 +43,8 @@ class Bench:
 
     def boot(self, number: int, records: tuple[bytes, ...] = (), kept: int = 0) -> None:
         name = f"m{number}"
-        self.safety.booted(name, records)
-        self.durability.booted(name, records)
+        self.safety.on_boot(name, records)
+        self.durability.on_boot(name, records)
         log = SimpleNamespace(committed=0, applied=0, last_index=0, term_at=lambda index: 1)
         raft = SimpleNamespace(
             id=number,
@@ -58,7 +58,7 @@ class Bench:
             progress={},
             config=SimpleNamespace(max_inflight=4),
         )
-        self.members[name] = self.rules.booted(name, raft, kept)
+        self.members[name] = self.rules.on_boot(name, raft, kept)
 
     def raft(self, name: str):
         return self.members[name].raft
@@ -67,11 +67,11 @@ class Bench:
         self.tokens += 1
         records = tuple(codec.encode_record(Entry(term, index, b"x")) for index in indexes)
         write = Write("wal", WriteMode.APPEND, records, self.tokens)
-        self.safety.wrote(name, write)
-        self.durability.wrote(name, write)
+        self.safety.on_write_requested(name, write)
+        self.durability.on_write_requested(name, write)
         self.raft(name).log.last_index = max(indexes, default=0)
         if durable:
-            self.rules.written(name, Written(self.tokens))
+            self.rules.on_write_completed(name, Written(self.tokens))
         return self.tokens
 
     def looks(self, name: str, commit: int, *, leads: bool = False, term: int = 1) -> None:
@@ -79,16 +79,18 @@ class Bench:
         raft.role = Role.LEADER if leads else Role.FOLLOWER
         raft.term = term
         raft.log.committed = raft.log.applied = commit
-        self.safety.stepped(name, raft)
-        self.rules.observe(self.members[name])
+        self.safety.on_step(name, raft)
+        self.rules.check_after_step(self.members[name])
 
     def votes(self, name: str, term: int, candidate: int, after: int = 0) -> None:
         frame = codec.encode(RequestVoteReply(term, int(name[1:]), candidate, True))
-        self.rules.sent(name, Send(f"m{candidate}", frame, Channel.CONSENSUS, after))
+        self.rules.on_send(name, Send(f"m{candidate}", frame, Channel.CONSENSUS, after))
 
     def broken(self) -> dict[str, str]:
         return {
-            one.name: one.violations[0].message for one in self.rules.invariants if one.violations
+            invariant.name: invariant.violations[0].message
+            for invariant in self.rules.invariants
+            if invariant.violations
         }
 
 
@@ -100,7 +102,7 @@ def test_a_correct_group_violates_no_rule():
     bench.looks("m1", 2, leads=True)
     bench.looks("m2", 2)
     assert not bench.broken()
-    checked = {one.name for one in bench.rules.invariants if one.checked}
+    checked = {invariant.name for invariant in bench.rules.invariants if invariant.checked}
     assert checked >= {
         "committed entries are durable",
         "commits need a current-term entry",
@@ -115,7 +117,7 @@ def test_a_leader_that_shortens_its_log_is_caught():
     bench.looks("m1", 0, leads=True)
     bench.raft("m1").log.last_index = 1
     bench.looks("m1", 0, leads=True)
-    message = "m1 leads term 1 and shortens its log from 2 to 1"
+    message = "m1 is the leader of term 1 but truncated its log from 2 to 1"
     assert bench.broken() == {"leader append-only": message}
 
 
@@ -135,7 +137,7 @@ def test_a_decreasing_commit_index_is_caught():
         bench.writes(name, 1, 2)
     bench.looks("m1", 2, leads=True)
     bench.looks("m1", 1, leads=True)
-    message = "m1 goes back from 2 committed, 2 applied to 1, 1"
+    message = "m1 moved backwards: commit index 2 to 1, applied index 2 to 1"
     assert bench.broken() == {"log indexes never decrease": message}
 
 
@@ -143,7 +145,7 @@ def test_a_follower_that_commits_what_no_leader_has_is_caught():
     bench = Bench()
     bench.writes("m2", 1)
     bench.looks("m2", 1)
-    message = "m2 commits entry 1, which no leader has committed"
+    message = "m2 committed entry 1, which no leader has committed"
     assert bench.broken() == {"log indexes never decrease": message}
 
 
@@ -152,18 +154,18 @@ def test_an_entry_committed_on_a_single_disk_is_caught():
     bench.writes("m1", 1)
     bench.writes("m2", 1, durable=False)
     bench.looks("m1", 1, leads=True)
-    message = "m1 committed entry 1; it is durable on m1"
+    message = "m1 committed entry 1 without a quorum (durable on: m1)"
     assert bench.broken() == {"committed entries are durable": message}
 
 
-def test_both_halves_of_a_joint_configuration_must_hold_it():
+def test_a_commit_needs_both_halves_of_a_joint_configuration():
     bench = Bench()
     for name in ("m1", "m2"):
         bench.writes(name, 1)
     bench.raft("m1").membership = Membership((1, 2, 3), (3, 4, 5))
     bench.looks("m1", 0, leads=True)
     bench.looks("m1", 1, leads=True)
-    message = "m1 committed entry 1; it is durable on m1, m2"
+    message = "m1 committed entry 1 without a quorum (durable on: m1, m2)"
     assert bench.broken()["committed entries are durable"] == message
 
 
@@ -179,7 +181,7 @@ def test_a_leader_that_counts_an_entry_of_an_earlier_term_is_caught():
 def test_two_votes_in_a_term_are_caught_across_a_restart():
     bench = Bench()
     bench.votes("m3", 2, 1)
-    bench.rules.crashed("m3")
+    bench.rules.on_crash("m3")
     bench.boot(3)
     bench.votes("m3", 2, 2)
     assert bench.broken() == {"one vote per term": "m3 voted for m1 and for m2 in term 2"}
@@ -189,7 +191,7 @@ def test_a_vote_that_was_never_sent_does_not_count():
     bench = Bench()
     token = bench.writes("m3", durable=False)
     bench.votes("m3", 2, 1, after=token)
-    bench.rules.crashed("m3")
+    bench.rules.on_crash("m3")
     bench.boot(3)
     bench.votes("m3", 2, 2)
     assert not bench.broken()
@@ -199,10 +201,10 @@ def test_a_candidate_that_votes_for_another_is_caught_when_its_write_ends():
     bench = Bench()
     token = bench.writes("m3", durable=False)
     frame = codec.encode(RequestVote(2, 3, 1, 0, 0))
-    bench.rules.sent("m3", Send("m1", frame, Channel.CONSENSUS, token))
+    bench.rules.on_send("m3", Send("m1", frame, Channel.CONSENSUS, token))
     bench.votes("m3", 2, 1)
     assert not bench.broken()
-    bench.rules.written("m3", Written(token))
+    bench.rules.on_write_completed("m3", Written(token))
     assert bench.broken() == {"one vote per term": "m3 voted for m1 and for m3 in term 2"}
 
 
@@ -210,7 +212,7 @@ def test_snapshots_of_one_index_that_differ_are_caught():
     bench = Bench()
     for name, data in (("m1", b"a"), ("m2", b"a"), ("m3", b"b")):
         bench.raft(name).snapshot = Snapshot(5, 1, THREE, data)
-        bench.rules.observe(bench.members[name])
+        bench.rules.check_after_step(bench.members[name])
     message = "m3's snapshot of entry 5 differs from m1's"
     assert bench.broken() == {"snapshots match the log": message}
 
@@ -235,7 +237,7 @@ def test_configurations_without_a_common_voter_are_caught():
         (Membership((1,)), Membership((2,)), False),
     ],
 )
-def test_majorities_overlap_or_not(one, other, overlap):
+def test_overlapping_and_disjoint_majorities_are_distinguished(one, other, overlap):
     assert quorums_overlap(one, other) is overlap
     assert quorums_overlap(other, one) is overlap
 
@@ -244,7 +246,7 @@ def acknowledged(bench: Bench, match: int, *, next: int = 9, inflight: int = 0) 
     bench.looks("m1", 0, leads=True)
     seen = SimpleNamespace(match=match, next=next, inflight=[0] * inflight)
     bench.raft("m1").progress[2] = seen
-    bench.rules.acknowledged(bench.members["m1"], "m2", 1)
+    bench.rules.on_acknowledgement(bench.members["m1"], "m2", 1)
 
 
 @pytest.mark.parametrize(
@@ -267,7 +269,7 @@ def test_a_leader_with_a_wrong_match_index_is_caught(given, broken):
 def test_a_leader_may_not_know_yet_that_a_disk_is_lost():
     bench = Bench()
     bench.writes("m2", 1, 2)
-    bench.rules.crashed("m2")
+    bench.rules.on_crash("m2")
     bench.boot(2, kept=2)
     acknowledged(bench, match=2)
     assert not bench.broken()
@@ -281,13 +283,13 @@ def test_a_log_after_a_snapshot_of_committed_entries_is_correct():
     for name in ("m1", "m2"):
         bench.writes(name, 1, 2, 3)
     bench.looks("m1", 3, leads=True)
-    begins = codec.encode_beginning(2, 1)
+    begins = codec.encode_log_start(2, 1)
     bench.boot(3, (begins, codec.encode_record(Entry(1, 3, b"x"))))
-    assert bench.safety.agrees("m3", 2)
-    assert bench.safety.agrees("m3", 3)
-    assert bench.durability.durable("m3") == 3
+    assert bench.safety.has_committed_prefix("m3", 2)
+    assert bench.safety.has_committed_prefix("m3", 3)
+    assert bench.durability.get_durable_index("m3") == 3
     bench.looks("m3", 3)
-    assert all(one.holds for one in bench.safety.invariants)
+    assert all(invariant.holds for invariant in bench.safety.invariants)
 
 
 def test_another_entry_after_a_snapshot_is_caught():
@@ -295,7 +297,7 @@ def test_another_entry_after_a_snapshot_is_caught():
     for name in ("m1", "m2"):
         bench.writes(name, 1, 2, 3)
     bench.looks("m1", 3, leads=True)
-    bench.boot(3, (codec.encode_beginning(2, 1), codec.encode_record(Entry(1, 3, b"other"))))
+    bench.boot(3, (codec.encode_log_start(2, 1), codec.encode_record(Entry(1, 3, b"other"))))
     assert not bench.safety.matching.holds
     bench.looks("m3", 3)
     assert bench.safety.committed_lost == 1
@@ -307,7 +309,7 @@ def test_a_snapshot_of_an_uncommitted_entry_is_caught():
     for name in ("m1", "m2"):
         bench.writes(name, 1)
     bench.looks("m1", 1, leads=True)
-    bench.boot(3, (codec.encode_beginning(1, 2),))
+    bench.boot(3, (codec.encode_log_start(1, 2),))
     assert not bench.safety.machines.holds
 
 
@@ -318,7 +320,7 @@ def test_entries_before_the_snapshot_only_cut_later_ones():
     bench.looks("m1", 3, leads=True)
     entries = [Entry(1, 1, b"x"), Entry(1, 3, b"y"), Entry(1, 2, b"x"), Entry(1, 3, b"x")]
     records = [codec.encode_record(entry) for entry in entries]
-    bench.boot(3, (codec.encode_beginning(2, 1), records[0], records[2], records[3]))
+    bench.boot(3, (codec.encode_log_start(2, 1), records[0], records[2], records[3]))
     bench.looks("m3", 3)
     assert bench.safety.machines.holds
     assert bench.safety.matching.holds
@@ -326,35 +328,35 @@ def test_entries_before_the_snapshot_only_cut_later_ones():
 
 def test_an_acknowledgement_of_a_snapshot_waits_for_the_log_behind_it():
     bench = Bench()
-    begins = Write("wal", WriteMode.REPLACE, (codec.encode_beginning(5, 1),), 9)
-    bench.durability.wrote("m2", begins)
+    begins = Write("wal", WriteMode.REPLACE, (codec.encode_log_start(5, 1),), 9)
+    bench.durability.on_write_requested("m2", begins)
     frame = codec.encode(AppendEntriesReply(1, 2, 1, 5))
-    bench.durability.sent("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
+    bench.durability.on_send("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
     assert bench.durability.holds
-    bench.durability.sent("m2", Send("m1", frame, Channel.CONSENSUS))
+    bench.durability.on_send("m2", Send("m1", frame, Channel.CONSENSUS))
     message = bench.durability.violations[0].message
-    assert message == "m2 confirmed entry 5 before it was durable"
+    assert message == "m2 acknowledged entry 5 before it was durable"
 
 
 def test_a_state_after_a_snapshot_counts_as_written():
     bench = Bench()
-    records = (codec.encode_beginning(5, 1), codec.encode_record(HardState(3, 1, 5)))
-    bench.durability.wrote("m2", Write("wal", WriteMode.REPLACE, records, 9))
+    records = (codec.encode_log_start(5, 1), codec.encode_record(HardState(3, 1, 5)))
+    bench.durability.on_write_requested("m2", Write("wal", WriteMode.REPLACE, records, 9))
     frame = codec.encode(RequestVoteReply(3, 2, 1, True))
-    bench.durability.sent("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
+    bench.durability.on_send("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
     assert bench.durability.holds
 
 
-def test_a_reply_counts_that_arrives_when_its_sender_is_down():
+def test_a_reply_counts_even_if_its_sender_is_down_when_it_arrives():
     bench = Bench()
     bench.writes("m2", 1)
     progress = SimpleNamespace(match=1, next=2, inflight=())
     bench.raft("m1").progress[2] = progress
-    bench.rules.crashed("m2")
-    bench.rules.acknowledged(bench.members["m1"], "m2", 1)
-    bench.rules.acknowledged(bench.members["m1"], "m2", 0)
+    bench.rules.on_crash("m2")
+    bench.rules.on_acknowledgement(bench.members["m1"], "m2", 1)
+    bench.rules.on_acknowledgement(bench.members["m1"], "m2", 0)
     assert not bench.broken()
     progress.match = 2
-    bench.rules.acknowledged(bench.members["m1"], "m2", 0)
-    message = "m1 takes 2 entries for replicated on m2, which said so in term 0"
+    bench.rules.on_acknowledgement(bench.members["m1"], "m2", 0)
+    message = "m1 has match index 2 for m2, but the acknowledgement is from term 0"
     assert bench.broken() == {"follower progress is correct": message}

@@ -1,4 +1,4 @@
-"""A node may refuse a disk that a fault has damaged, and no other."""
+"""A node may refuse to load its disk only if a fault has damaged it."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ def verdict(*events):
     """Return the run's verdict, the rule's number of checks, and whether a node has refused."""
     text = SCENARIO + "".join(f"  - {event}\n" for event in events)
     run = simswarm.run(text)
-    (rule,) = (one for one in run.result["invariants"] if one["name"] == RULE)
-    return run.verdict, rule["checked"], any(one.kind == "node.failed" for one in run.records)
+    (rule,) = (invariant for invariant in run.result["invariants"] if invariant["name"] == RULE)
+    return run.verdict, rule["checked"], any(record.kind == "node.failed" for record in run.records)
 
 
 def test_a_node_that_reads_its_disk_is_checked_at_each_restart():

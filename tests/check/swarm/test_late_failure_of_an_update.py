@@ -14,6 +14,6 @@ SCENARIO = Path(__file__).parents[2] / "data" / "late-update-failure.yaml"
 def test_a_start_first_update_may_complete_beside_an_old_task():
     outcome = run_scenario(load_scenario(SCENARIO))
     assert outcome.failures == ()
-    records = [one for one in outcome.run.trace if one.get("service", None) == "s9"]
-    completed = next(one.t for one in records if one.get("to", None) == "completed")
-    assert any(one.t > completed and one.get("image", None) == "good:1" for one in records)
+    records = [record for record in outcome.run.trace if record.get("service", None) == "s9"]
+    completed = next(record.t for record in records if record.get("to", None) == "completed")
+    assert any(record.t > completed and record.get("image", None) == "good:1" for record in records)

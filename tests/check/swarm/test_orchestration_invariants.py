@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from simswarm.check.raft.safety import EntryHead, FollowedLog
+from simswarm.check.raft.safety import EntryHeader, TrackedLog
 from simswarm.check.swarm.balance import TasksAreSpreadEvenly
 from simswarm.check.swarm.committed_history import CommittedHistory
-from simswarm.check.swarm.deadlines import LeaderStalls
+from simswarm.check.swarm.deadlines import LeaderStallDetector
 from simswarm.check.swarm.nodes import NodesForgetDeletedTasks
 from simswarm.check.swarm.orchestration import (
     DownNodesMissedHeartbeats,
@@ -76,7 +76,7 @@ class Watch:
     def __init__(self) -> None:
         self.now = 100 * SECOND
         self.index = 0
-        self.stalls = LeaderStalls(lambda: self.now)
+        self.stalls = LeaderStallDetector(lambda: self.now)
         self.elections = 1
         self.history = CommittedHistory(lambda: self.now, lambda: self.elections, self.stalls)
         self.kept = RunningTasksAreNotDeleted(self.history)
@@ -95,7 +95,7 @@ class Watch:
 
     def commit(self, *changes: Change, waited: int = 0) -> None:
         self.index += 1
-        self.stalls.wrote([EntryHead(1, self.index)])
+        self.stalls.on_write_requested([EntryHeader(1, self.index)])
         self.now += waited
         self.history.on_committed(changes, self.index)
         early = (self.kept, self.in_vain, self.in_time, self.heartbeats)
@@ -105,18 +105,18 @@ class Watch:
 
     def wait(self, duration: int, *, uncommitted: int = 0) -> None:
         """Let time pass; the leader steps every second, and nothing is committed."""
-        log = FollowedLog("m1")
+        log = TrackedLog("m1")
         log.floor, log.commit = self.index + uncommitted, self.index
         for _ in range(duration // SECOND):
             self.now += SECOND
-            if self.stalls.leader_stepped() >= self.history.deadlines.next:
-                self.history.deadlines.judge(log)
+            if self.stalls.on_leader_step() >= self.history.deadlines.next:
+                self.history.deadlines.run_due_checks(log)
 
 
 @pytest.fixture
 def watch() -> Watch:
     found = Watch()
-    found.stalls.leader_stepped()
+    found.stalls.on_leader_step()
     found.now += 10 * SECOND
     return found
 
@@ -135,21 +135,21 @@ def running(id: str, desired: TaskState) -> Task:
     )
 
 
-def test_a_leader_that_does_nothing_is_late_at_once(watch):
+def test_an_idle_leader_misses_its_deadline_immediately(watch):
     watch.commit()
-    assert watch.history.is_past(watch.now)
+    assert watch.history.has_deadline_passed(watch.now)
 
 
 def test_a_leader_without_a_quorum_gets_more_time(watch):
     watch.commit(waited=4 * SECOND)
-    assert not watch.history.is_past(watch.now)
+    assert not watch.history.has_deadline_passed(watch.now)
     watch.now += 1500 * MILLISECOND
-    assert watch.history.is_past(watch.now)
+    assert watch.history.has_deadline_passed(watch.now)
 
 
 def test_a_paused_leader_gets_more_time(watch):
-    watch.stalls.leader_stepped()
-    assert not watch.history.is_past(watch.now)
+    watch.stalls.on_leader_step()
+    assert not watch.history.has_deadline_passed(watch.now)
 
 
 @pytest.mark.parametrize(
@@ -429,8 +429,8 @@ def over(watch: Watch) -> None:
 def test_a_new_leader_gets_the_full_time(watch):
     over(watch)
     watch.wait(4 * SECOND)
-    watch.stalls.leader_changed()
-    watch.history.deadlines.leader_changed()
+    watch.stalls.on_leader_change()
+    watch.history.deadlines.on_leader_change()
     watch.wait(4 * SECOND)
     assert watch.over.holds
     watch.wait(2 * SECOND)
@@ -480,7 +480,7 @@ def test_a_removed_service_leaves_no_task(watch):
         (TaskState.FAILED, RestartCondition.NONE, True),
     ],
 )
-def test_a_task_without_replacement_was_not_to_be_restarted(watch, state, condition, holds):
+def test_a_task_may_lack_a_replacement_only_if_no_restart_was_due(watch, state, condition, holds):
     spec = replace(TASK, restart=RestartPolicy(condition))
     old = replace(running("t1", TaskState.RUNNING), spec=spec, status=TaskStatus(state))
     watch.commit(Created(Service("s", ServiceSpec("web", spec, Replicated(1)))), Created(old))
@@ -692,9 +692,12 @@ def test_slot_0_of_a_job_is_found_with_its_node_and_without(watch):
     assigned = replace(waiting, node_id="n")
     watch.commit(Created(waiting))
     watch.commit(Updated(assigned, waiting))
-    assert list(watch.history.tasks_in(("s", 0, "n"))) == [assigned]
+    assert list(watch.history.get_slot_tasks(("s", 0, "n"))) == [assigned]
     watch.commit(Deleted(assigned))
-    assert not [*watch.history.tasks_in(("s", 0, "")), *watch.history.tasks_in(("s", 0, "n"))]
+    assert not [
+        *watch.history.get_slot_tasks(("s", 0, "")),
+        *watch.history.get_slot_tasks(("s", 0, "n")),
+    ]
 
 
 def test_an_update_may_be_paused_in_the_entry_that_has_its_last_task(watch):
@@ -915,7 +918,7 @@ def test_a_task_may_wait_beside_one_of_its_slot_when_a_running_one_is_removed(wa
 def test_on_a_slow_link_a_node_hears_late_that_tasks_are_deleted(watch, after, holds):
     forget = NodesForgetDeletedTasks(watch.history)
     agent = SimpleNamespace(node_id="n", tasks=[running("t1", TaskState.RUNNING)])
-    forget.assigned("w1", agent)
+    forget.on_assignments("w1", agent)
     watch.now += after
-    forget.assigned("w1", agent)
+    forget.on_assignments("w1", agent)
     assert forget.holds is holds

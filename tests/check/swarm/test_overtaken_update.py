@@ -24,4 +24,4 @@ def test_both_rollbacks_take_effect_as_in_docker():
     run = simswarm.run(SCENARIO)
     images = [record.get("image") for record in run.trace if record.kind == "service.spec"]
     assert images == ["web:1", "web:2", "web:1", "web:2"]
-    assert [one.name for one in run.invariants if one.violations] == []
+    assert [invariant.name for invariant in run.invariants if invariant.violations] == []

@@ -1,4 +1,4 @@
-"""Secrets are where tasks need them, and a message to a removed node may come late."""
+"""The secrecy invariant allows for a late message to a removed node."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ def test_a_removed_node_may_still_receive_secrets_of_its_tasks():
     agent = SimpleNamespace(node_id="n1", secrets_and_configs=HELD, tasks=(TASK,))
     watch.on_committed([Created(TASK)], 1)
     watch.on_committed([Deleted(Node("n1", NodeSpec()))], 2)
-    watch.assigned("w1", agent)
+    watch.on_assignments("w1", agent)
     assert watch.holds
-    watch.assigned("w2", SimpleNamespace(node_id="n2", secrets_and_configs=HELD, tasks=(TASK,)))
-    assert "no task there ever needed it" in watch.violations[0].message
+    watch.on_assignments(
+        "w2", SimpleNamespace(node_id="n2", secrets_and_configs=HELD, tasks=(TASK,))
+    )
+    assert "which none of its tasks ever used" in watch.violations[0].message

@@ -6,7 +6,11 @@ from collections import Counter
 
 import pytest
 
-from simswarm.check.swarm.placement import ConstraintsHold, NodeResources, first_unmet
+from simswarm.check.swarm.placement import (
+    PlacementConstraintsAreMet,
+    ReservationsFitNodeCapacity,
+    find_unmet_constraint,
+)
 from simswarm.check.swarm.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
 from simswarm.runner.cluster import Cluster
 from simswarm.swarm.base.values import replace
@@ -72,7 +76,7 @@ def test_a_task_state_that_goes_back_is_caught():
     assert watch.holds
     watch.on_committed([Updated(low, high)], 6)
     assert [v.at for v in watch.violations] == [7]
-    assert "went back from running to starting" in watch.violations[0].message
+    assert "moved backwards from running to starting" in watch.violations[0].message
     assert watch.checked == 2
 
 
@@ -111,7 +115,10 @@ def test_start_first_lets_a_slot_grow_by_one_task_a_version_and_leader():
     watch.on_committed([Created(task("t4", spec_version=5))], 4)
     assert watch.holds
     watch.on_committed([Created(task("t5", spec_version=5))], 5)
-    assert "is again an additional live task: its slot has 5" in watch.violations[0].message
+    assert (
+        "exceeds the start-first allowance: its slot has 5 live tasks"
+        in watch.violations[0].message
+    )
 
 
 def test_a_second_rollback_to_a_version_may_start_first_again():
@@ -172,7 +179,7 @@ def test_stopped_and_deleted_tasks_free_their_slot():
 
 
 def test_reservations_beyond_a_node_are_caught_at_the_assignment():
-    watch = Watch(NodeResources)
+    watch = Watch(ReservationsFitNodeCapacity)
     spec = replace(SPEC, reservations=Resources(3 * 10**9))
     pending = {"spec": spec, "node_id": "", "state": TaskState.PENDING}
     assigned = {"spec": spec, "state": TaskState.ASSIGNED}
@@ -180,11 +187,11 @@ def test_reservations_beyond_a_node_are_caught_at_the_assignment():
     watch.on_committed([Updated(task("t1", **assigned), task("t1", **pending))], 2)
     assert watch.holds
     watch.on_committed([Created(task("t2", 2, **assigned))], 3)
-    assert watch.violations[0].message.endswith("brings the reservations on w1 to 6 of 4 CPUs")
+    assert watch.violations[0].message.endswith("raises the reservations on w1 to 6 of 4 CPUs")
 
 
 def test_an_ended_task_gives_its_reservations_back():
-    watch = Watch(NodeResources)
+    watch = Watch(ReservationsFitNodeCapacity)
     spec = replace(SPEC, reservations=Resources(memory_bytes=6 * 2**30))
     first = task("t1", spec=spec)
     watch.on_committed([Created(node()), Created(first)], 1)
@@ -196,18 +203,20 @@ def test_an_ended_task_gives_its_reservations_back():
 
 
 def test_an_assignment_against_a_constraint_is_caught():
-    watch = Watch(ConstraintsHold)
+    watch = Watch(PlacementConstraintsAreMet)
     spec = replace(SPEC, placement=Placement(constraints=("node.labels.disk == ssd",)))
     watch.on_committed([Created(node(labels=(("disk", "hdd"),)))], 1)
     watch.on_committed([Created(task("t1", spec=spec, state=TaskState.PENDING))], 2)
     assert watch.checked == 0
     watch.on_committed([Created(task("t2", spec=spec, state=TaskState.ASSIGNED))], 3)
-    assert watch.violations[0].message.endswith("on w1 violates node.labels.disk == ssd")
+    assert watch.violations[0].message.endswith(
+        "on w1 violates the constraint node.labels.disk == ssd"
+    )
 
 
 def test_a_label_removed_a_moment_ago_still_counts():
     now = [10**9]
-    watch = Watch(ConstraintsHold, lambda: now[0])
+    watch = Watch(PlacementConstraintsAreMet, lambda: now[0])
     spec = replace(SPEC, placement=Placement(constraints=("node.labels.disk==ssd",)))
     labelled, bare = node(labels=(("disk", "ssd"),)), node()
     watch.on_committed([Created(labelled)], 1)
@@ -224,9 +233,9 @@ def test_constraints_are_read_as_documented():
     holding = ["node.role==worker", "node.hostname == W1", "node.labels.zone==a", "node.id!=n2"]
     holding += ["node.platform.os==linux", "node.labels.rack!=r1", "engine.labels.x!=y"]
     for expression in holding:
-        assert first_unmet([expression], here) is None, expression
+        assert find_unmet_constraint([expression], here) is None, expression
     for expression in ["node.labels.rack==r1", "rack==large", "node.role != worker"]:
-        assert first_unmet(["node.id==n1", expression], here) == expression
+        assert find_unmet_constraint(["node.id==n1", expression], here) == expression
 
 
 def test_an_update_and_a_changed_node_may_both_replace_a_finished_global_task():
@@ -247,7 +256,7 @@ def test_an_update_and_a_changed_node_may_both_replace_a_finished_global_task():
 
 
 @pytest.mark.parametrize("state", [None, UpdateState.UPDATING, UpdateState.COMPLETED])
-def test_a_node_change_excuses_one_task_of_a_global_service_during_an_update(state):
+def test_a_node_change_exempts_one_task_of_a_global_service_during_an_update(state):
     watch = Watch(OneLiveTaskPerSlot)
     status = None if state is None else UpdateStatus(state)
     watch.on_committed([Created(replace(service(), update_status=status))], 1)

@@ -1,11 +1,11 @@
 # expect: E180 16:3 did you mean 'web'?
 # expect: E180 17:3 write shop_cart
 # expect: E180 18:23 services: web, zk1, shop_cart
-# expect: E180 18:36 write the name alone, without ':80'
+# expect: E180 18:36 write the service name without the port ':80'
 # expect: E180 18:62 services: web, zk1, shop_cart
 # expect: E180 19:31 did you mean 'zk1'?
 # expect: E180 21:33 services: web, zk1, shop_cart
-# expect: E122 22:12 flow number 1 of the file has it
+# expect: E122 22:12 flow number 1 already has this name
 simswarm: 1
 stack:
   services:

@@ -1,9 +1,9 @@
-# expect: E181 18:16 leave out the call that customers' requests don't cause
-# expect: E182 18:28 list the same members, or list them once
+# expect: E181 18:16 remove the call that is not triggered by client requests
+# expect: E182 18:28 list the same members in both quorums, or define the quorum only once
 # expect: E181 19:16 for replicas that need each other, write state: quorum
-# expect: E182 20:16 its tasks end; use a replicated service
-# expect: E182 22:24 `to` is the service behind the proxy; or leave out `through`
-# expect: E182 23:24 requests enter by its port: give it ports: ["80:80"]
+# expect: E182 20:16 a job's tasks exit when they finish; use a replicated service
+# expect: E182 22:24 set `to` to the service behind the proxy, or remove `through`
+# expect: E182 23:24 publish a port on the proxy, such as ports: ["80:80"]
 simswarm: 1
 cluster: {client: 28}
 stack:

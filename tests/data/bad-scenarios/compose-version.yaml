@@ -1,4 +1,4 @@
-# expect: E160 4:12 say version: '3.8'
+# expect: E160 4:12 use version: '3.8'
 simswarm: 1
 stack:
   version: "2.4"

@@ -1,4 +1,4 @@
-# expect: E143 6:15 put fewer of them into each other, or shorter lists
+# expect: E143 6:15 nest 'all', 'exists', 'map' and 'filter' less deeply, or use shorter lists
 simswarm: 1
 cluster: {managers: 1}
 until: 5s

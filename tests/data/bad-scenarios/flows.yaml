@@ -1,11 +1,11 @@
 # expect: E127 19:26 did you mean 'customers'?
-# expect: E127 20:40 it goes to 'web'; service can be left out
-# expect: E102 21:37 add service: the flow goes to a selector or an alias
-# expect: W303 22:37 add to the flow 'customers': connections: kept
+# expect: E127 20:40 the flow goes to 'web'; omit 'service'
+# expect: E102 21:37 add 'service', because the flow's target is a selector or an alias
+# expect: W303 22:37 add `connections: kept` to the flow 'customers'
 # expect: E141 23:19 did you mean 'customers'?
 # expect: E141 24:36 did you mean 'timed out'?
 # expect: E141 25:19 write tasks['SERVICE.SLOT'], or tasks['SERVICE.NODE'] for a global service
-# expect: E141 26:20 events are named by their id
+# expect: E141 26:20 refer to an event by its id
 simswarm: 1
 stack:
   services:

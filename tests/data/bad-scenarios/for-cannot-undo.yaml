@@ -1,4 +1,4 @@
-# expect: E124 5:32 for undoes faults, drain, pause_node and image
+# expect: E124 5:32 'for' applies only to faults, drain, pause_node and image
 simswarm: 1
 stack: ./stacks/plain.yml
 events:

@@ -1,4 +1,4 @@
-# expect: E122 5:10 event number 1 of the file has it
+# expect: E122 5:10 event number 1 already has this id
 simswarm: 1
 events:
   - {id: crash, at: 10s, crash: m1}

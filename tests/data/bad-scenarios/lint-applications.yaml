@@ -1,10 +1,10 @@
-# expect: W230 14:32 its requests will fail; give both a network in common, or write its calls
-# expect: W233 21:1 if any of them will do, write {any_of: [zk1, zk2]} in queue's calls
-# expect: W230 23:17 give both a network in common
-# expect: W231 23:25 requests can reach any of them; if that isn't meant, use a service's name
-# expect: W232 23:39 none of them may ever come up; leave out one of the needs
-# expect: W232 23:39 give it a health check, or write exit
-# expect: W230 26:10 give both a network in common
+# expect: W230 14:32 requests will fail; attach both services to a common network, or set `calls` explicitly
+# expect: W233 21:1 if any one is sufficient, write {any_of: [zk1, zk2]} in queue's calls
+# expect: W230 23:17 attach both services to a common network
+# expect: W231 23:25 requests can reach any of them; if that is not intended, use a service name
+# expect: W232 23:39 these services may never start; remove one of the `needs` entries
+# expect: W232 23:39 enable the health check, or change 'unhealthy' to 'exit'
+# expect: W230 26:10 attach both services to a common network
 # expect: W216 26:24 did you mean 80?
 # expect: W204 28:10 services: proxy, web, api, db, zk1, zk2, …
 simswarm: 1

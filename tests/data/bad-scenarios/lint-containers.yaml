@@ -1,6 +1,6 @@
-# expect: W225 9:27 it applies to the whole machine: set it on the nodes
-# expect: W225 10:59 in the scenario: cluster: {node: {cpus: 6}}
-# expect: W225 12:22 beside `host`, use no network, and ports only with `mode: host`
+# expect: W225 9:27 this sysctl is machine-wide; set it on the nodes instead
+# expect: W225 10:59 add to the scenario: cluster: {node: {cpus: 6}}
+# expect: W225 12:22 a service on the `host` network can't join other networks or publish ports in ingress mode
 simswarm: 1
 cluster: {managers: 1, workers: 1, nodes: {w1: {cpus: 5}}}
 stack:

@@ -1,4 +1,4 @@
-# expect: W219 6:51 in the scenario: images: {"shop/web:1": {job: 5s}}
+# expect: W219 6:51 add to the scenario: images: {"shop/web:1": {job: 5s}}
 simswarm: 1
 cluster: {managers: 1}
 stack:

@@ -1,6 +1,6 @@
 # expect: W220 6:1
-# expect: W213 10:14 in the scenario: cluster: {existing: {networks: [proxy]}}; without any `cluster`, a run assumes such a setting
-# expect: W213 11:13 in the scenario: cluster: {existing: {secrets: [pw]}}; without any `cluster`, a run assumes such a setting
+# expect: W213 10:14 add to the scenario: cluster: {existing: {networks: [proxy]}}; without any `cluster`, a run assumes such a setting
+# expect: W213 11:13 add to the scenario: cluster: {existing: {secrets: [pw]}}; without any `cluster`, a run assumes such a setting
 simswarm: 1
 name: x
 stack:

@@ -1,4 +1,4 @@
-# expect: W216 12:10 give both a network in common, or use via: ingress
+# expect: W216 12:10 attach both services to a common network, or use via: ingress
 #
 #
 simswarm: 1

@@ -1,11 +1,11 @@
-# expect: W301 21:11 known: 20.10 and later, such as 28.3
-# expect: W304 26:14 without --follow it prints what there is
+# expect: W301 21:11 use version 20.10 or later, such as 28.3
+# expect: W304 26:14 remove --follow to print the logs so far
 # expect: W304 27:14
 # expect: W304 28:14
 # expect: W216 22:16 publish a port, or use through: PROXY or via: vip
 #
-# expect-run: E301 21:11 known: 20.10 and later, such as 28.3
-# expect-run: E304 26:14 without --follow it prints what there is
+# expect-run: E301 21:11 use version 20.10 or later, such as 28.3
+# expect-run: E304 26:14 remove --follow to print the logs so far
 # expect-run: E304 27:14
 # expect-run: E304 28:14
 #

@@ -2,7 +2,7 @@
 # expect: E105 10:21
 # expect: E105 10:49
 # expect: E105 12:27
-# expect: E105 12:44 use loss: 100%, or a partition
+# expect: E105 12:44 to block all traffic, use loss: 100% or a partition
 # expect: E105 13:10
 # expect: E105 14:27
 simswarm: 1

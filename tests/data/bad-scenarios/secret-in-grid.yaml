@@ -1,3 +1,3 @@
-# expect: E172 3:16 give it one value under `env`, or rename it if it is no secret
+# expect: E172 3:16 set the variable under `env` instead, or rename it if it is not a secret
 simswarm: 1
 sweep: {grid: {env.DB_PASSWORD: [a, b]}}

@@ -1,5 +1,5 @@
 # expect: E160 8:22 did you mean 'key'?
-# expect: E164 10:10 paths are relative to the first stack file
+# expect: E164 10:10 check the path, which is relative to the first stack file
 simswarm: 1
 stack:
   services:

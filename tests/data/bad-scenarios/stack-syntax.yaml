@@ -1,3 +1,3 @@
-# expect: E001 syntax.yml:3:1 look at the indentation, and for a bracket or quote that isn't closed
+# expect: E001 syntax.yml:3:1 check the indentation, and look for an unclosed bracket or quote
 simswarm: 1
 stack: ./stacks/syntax.yml

@@ -1,7 +1,7 @@
 # expect: E120 8:13 did you mean 'crash'?
 # expect: E132 9:20 nodes: m1, m2, m3, w1, w2, w3
-# expect: E120 11:24 events are named by their id
-# expect: E120 12:63 events are named by their id
+# expect: E120 11:24 refer to an event by its id
+# expect: E120 12:63 refer to an event by its id
 simswarm: 1
 events:
   - {id: crash, at: 10s, crash: leader}

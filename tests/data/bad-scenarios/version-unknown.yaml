@@ -1,2 +1,2 @@
-# expect: E004 2:11 this reader knows version 1: simswarm: 1
+# expect: E004 2:11 the only supported version is 1; write `simswarm: 1`
 simswarm: 2

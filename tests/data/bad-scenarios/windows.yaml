@@ -1,7 +1,7 @@
 # expect: E126 7:13
 # expect: E126 9:35
 # expect: E126 10:35
-# expect: E110 11:35 write an event's id, or two moments with .. between: good..end
+# expect: E110 11:35 write an event's id, or a start and an end separated by '..': good..end
 simswarm: 1
 events:
   - {after: nemesis + 1s, note: there is none}

@@ -1,7 +1,7 @@
-# expect: E110 12:7 letters, digits, dots, - and _; it becomes part of file names
+# expect: E110 12:7 use only letters, digits, dots, - and _, because the name is used in file names
 # expect: E103 13:8 quote it: "true"
 # expect: E103 14:7
-# expect: E103 15:18 write it in [ ]
+# expect: E103 15:18 enclose the value in [ ]
 # expect: E103 15:28
 # expect: E103 15:44
 # expect: E103 17:14

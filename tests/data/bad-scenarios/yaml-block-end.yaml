@@ -1,4 +1,4 @@
-# expect: E001 4:8 look at the indentation; a text with ': ' in it needs quotes
+# expect: E001 4:8 check the indentation; a string that contains ': ' needs quotes
 simswarm: 1
 name: bad
  events: []

@@ -1,3 +1,3 @@
-# expect: E001 3:8 a text that starts with >, *, &, !, %, @ or ` needs quotes
+# expect: E001 3:8 a string that starts with >, *, &, !, %, @ or ` needs quotes
 simswarm: 1
 title: !title A scenario

@@ -1,7 +1,7 @@
-"""Draws docker command lines from the commands and flags that docker's client knows.
+"""Generates docker command lines from the commands and flags of docker's client.
 
-Values come from short lists, so that later lines meet the objects of earlier ones. Some values are
-wrong, but none names a plugin: docker would look for it for 15 s.
+Values come from short lists, so that later lines refer to the objects of earlier ones. Some values
+are invalid, but none names a plugin, because docker would search for it for 15 s.
 """
 
 from __future__ import annotations

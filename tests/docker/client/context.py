@@ -1,4 +1,4 @@
-"""A context for tests: a clock that stands still, and files."""
+"""A client context for tests, with a fixed clock and files."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ class FixedContext:
     def network_copies(self) -> tuple[()]:
         return ()
 
-    def token(self, role: str) -> str:
+    def get_join_token(self, role: str) -> str:
         return ""
 
-    def read(self, *paths: str) -> bytes:
+    def read_argument_file(self, *paths: str) -> bytes:
         for path in paths:
             if path not in self.files:
                 raise NotFound(f"open {path}: no such file or directory")
         return b"\n".join(self.files[path] for path in paths)
 
-    def variable(self, name: str) -> str | None:
+    def get_env_variable(self, name: str) -> str | None:
         return self.variables.get(name)

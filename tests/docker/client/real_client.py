@@ -79,7 +79,7 @@ def described(docker: str) -> Iterator[str]:
             text = _said(docker, group, name, "--help")
             usage = text.partition("Usage:  docker ")[2].partition("\n")[0]
             aliases = text.partition("Aliases:\n")[2].partition("\n")[0].split(",")
-            others = " ".join(one.strip() for one in aliases if one.strip() != name)
+            others = " ".join(alias.strip() for alias in aliases if alias.strip() != name)
             flags = re.findall(r"^ {2}(-\w,)? +--([\w-]+)(?: (\S+))?(?: {2}|$)", text, re.MULTILINE)
             shown = (f"{a}--{b}={c}".removesuffix("=") for a, b, c in flags)
             yield f"{usage}; {others}; {' '.join(shown)}".rstrip()

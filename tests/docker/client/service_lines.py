@@ -1,4 +1,4 @@
-"""Draws command lines for services: every flag of `service create` and `service update`.
+"""Generates command lines with every flag of `service create` and `service update`.
 
 The swarm has the networks n1 and n2, the secret s1 and the config c1.
 """

@@ -1,4 +1,4 @@
-"""Draws command lines for stacks, with a few stack files that differ from each other."""
+"""Generates `docker stack` command lines over a few different stack files."""
 
 from __future__ import annotations
 

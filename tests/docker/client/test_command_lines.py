@@ -1,4 +1,4 @@
-"""Docker command lines: what they ask for, and docker's own words for what it refuses."""
+"""Parsing of docker command lines, and docker's error messages for invalid ones."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def created(flags):
     return found.spec
 
 
-def test_scale():
+def test_service_scale_is_parsed():
     assert command("service scale web=3 api=0") == ScaleCommand((("web", 3), ("api", 0)))
     assert command("docker service scale -d web=3") == ScaleCommand((("web", 3),))
 
@@ -117,7 +117,7 @@ def test_create_with_most_flags():
         3 * SECOND,
         "SIGINT",
     )
-    assert [one.target for one in task.networks] == ["front"]
+    assert [network.target for network in task.networks] == ["front"]
     assert spec.endpoint is not None
     assert spec.endpoint.ports == (Port(80, 80), Port(443, 8443, "udp", "host"))
 
@@ -132,7 +132,7 @@ def test_a_global_service():
     assert created("--mode global").mode == Global()
 
 
-def test_update_changes_only_what_is_said():
+def test_update_changes_only_the_given_fields():
     assert change("") == ServiceChange()
     assert change("--image shop/web:2 --force --args 'sleep 9'") == ServiceChange(
         {"task.container.image": "shop/web:2", "task.container.args": ("sleep", "9")}, force=True
@@ -212,11 +212,11 @@ def test_update_changes_only_what_is_said():
             "--no-healthcheck conflicts with --health-* options",
         ),
         ("servic scale web=1", "'servic' is not a docker command. Did you mean 'service'?"),
-        ("service 'scale", "a quote is not closed"),
-        ("", "there is no command"),
+        ("service 'scale", "the command line has an unclosed quote"),
+        ("", "expected a docker command, found none"),
     ],
 )
-def test_docker_refuses_in_its_own_words(line, words):
+def test_invalid_lines_get_dockers_error_messages(line, words):
     with pytest.raises(UsageError) as raised:
         parse(line)
     assert raised.value.message == words
@@ -232,7 +232,7 @@ def test_docker_refuses_in_its_own_words(line, words):
         ("system prune", "docker system prune"),
     ],
 )
-def test_what_docker_knows_and_we_do_not_yet_is_named(line, named):
+def test_unsupported_docker_features_are_named(line, named):
     with pytest.raises(Unsupported) as raised:
         parse(line)
     assert named in raised.value.message

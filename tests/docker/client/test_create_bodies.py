@@ -1,4 +1,4 @@
-"""`docker service create`: the spec that flags make is the one that a real client sent.
+"""`docker service create` builds the same spec from its flags as the real client.
 
 `tests/data/docker-create.jsonl` holds command lines and the bodies of their requests, recorded from
 docker 20.10.24 and 28.2.2.
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.docker.api.service_json import spec_json
+from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.client import parse
 
 RECORDED = [
@@ -36,7 +36,10 @@ def plain(value, key=""):
 
 @pytest.mark.parametrize("case", RECORDED, ids=lambda case: case["id"])
 def test_flags_make_the_spec_that_docker_sent(case):
-    sent, ours = plain(case["body"]), plain(spec_json(parse(case["command"]).command.spec))
+    sent, ours = (
+        plain(case["body"]),
+        plain(service_spec_to_json(parse(case["command"]).command.spec)),
+    )
     sent["TaskTemplate"]["Placement"].pop("Platforms", None)  # from the registry
     if sent["Mode"] == {"Replicated": {}}:
         sent["Mode"] = {"Replicated": {"Replicas": 1}}

@@ -1,4 +1,4 @@
-"""Stacks that are deployed more than once, or not at all: what `docker stack deploy` changes."""
+"""The effects of `docker stack deploy` when it is repeated or refused."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def image(step):
     return step["objects"]["service st_web"]["TaskTemplate"]["ContainerSpec"]["Image"]
 
 
-def test_a_second_deploy_updates_what_is_there():
+def test_a_second_deploy_updates_existing_services():
     docker = swarm(web=WEB)
     first = docker.run("stack deploy -d -c web.yml st")
     assert first["stdout"] == "Creating network st_default\nCreating service st_web"
@@ -56,7 +56,7 @@ def test_networks_secrets_and_configs_are_created_before_a_service_is_refused():
     assert list(found["objects"]) == ["network st_default", "secret st_k"]
 
 
-def test_a_word_that_only_the_engine_knows_is_refused_when_the_service_is_created():
+def test_a_value_that_only_the_engine_validates_is_refused_at_service_creation():
     wrong = (
         "services: {a: {image: a}, b: {image: b, deploy: {restart_policy: {condition: always}}}}"
     )
@@ -77,7 +77,7 @@ def test_networks_that_others_have_made_are_not_taken_over():
     )
 
 
-def test_an_external_network_must_be_there():
+def test_an_external_network_must_exist():
     text = "services: {web: {image: a, networks: [n]}}\nnetworks: {n: {external: true}}"
     found = swarm(text=text).run("stack deploy -d -c text.yml st")
     assert found["stderr"].startswith('network "n" is declared as external, but could not be')

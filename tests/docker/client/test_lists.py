@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.docker.api.object_json import node_json
-from simswarm.docker.api.service_json import service_json, status_json, task_json
+from simswarm.docker.api.object_json import node_to_json
+from simswarm.docker.api.service_json import service_status_to_json, service_to_json, task_to_json
 from simswarm.docker.client.filters import (
     NODES,
     SECRETS_AND_CONFIGS,
     SERVICES,
     TASKS,
     BadFilter,
-    select,
+    apply_filters,
 )
-from simswarm.docker.client.operations import pick
+from simswarm.docker.client.operations import find_by_name_or_id
 from simswarm.docker.errors import NameNotResolved
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import (
@@ -38,7 +38,7 @@ from simswarm.swarm.model.specs import (
     TaskSpec,
 )
 
-NODE = node_json(
+NODE = node_to_json(
     Node(
         "n1abc",
         NodeSpec(labels=(("zone", "a"),), role=NodeRole.MANAGER),
@@ -62,12 +62,12 @@ NODE = node_json(
     ],
 )
 def test_api01_nodes_are_found_by_every_filter(filters, found):
-    assert select([NODE], filters, NODES) == ([NODE] if found else [])
+    assert apply_filters([NODE], filters, NODES) == ([NODE] if found else [])
 
 
 def test_api14_tasks_are_found_by_every_filter():
     tasks = [
-        task_json(replace(task(State.RUNNING, desired), id=id, node_id=node, slot=slot))
+        task_to_json(replace(task(State.RUNNING, desired), id=id, node_id=node, slot=slot))
         | {"Name": f"web.{slot}.{id}"}
         for id, desired, node, slot in (
             ("ta1", State.RUNNING, "n1", 1),
@@ -77,7 +77,7 @@ def test_api14_tasks_are_found_by_every_filter():
     ]
 
     def found(*filters):
-        return [one["ID"] for one in select(tasks, filters, TASKS)]
+        return [one["ID"] for one in apply_filters(tasks, filters, TASKS)]
 
     assert found() == ["ta1", "ta2", "tb1"]
     assert found(("id", "ta")) == ["ta1", "ta2"]
@@ -89,12 +89,12 @@ def test_api14_tasks_are_found_by_every_filter():
         found(("desired-state", "bogus"))
 
 
-def test_filters_that_there_are_not_are_refused():
+def test_unknown_filters_are_refused():
     for known in (SERVICES, NODES, SECRETS_AND_CONFIGS, TASKS):
         with pytest.raises(BadFilter, match="Invalid filter 'bogus'"):
-            select([], (("bogus", "1"),), known)
+            apply_filters([], (("bogus", "1"),), known)
     with pytest.raises(BadFilter, match="Invalid role filter: 'boss'"):
-        select([NODE], (("role", "boss"),), NODES)
+        apply_filters([NODE], (("role", "boss"),), NODES)
 
 
 def service(mode) -> Service:
@@ -134,26 +134,26 @@ def task(state, desired=State.RUNNING, iteration=None) -> Task:
     ],
 )
 def test_api13_tasks_are_counted_by_mode(mode, tasks, numbers):
-    status = status_json(service(mode), tasks)
+    status = service_status_to_json(service(mode), tasks)
     assert tuple(status.values()) == numbers
 
 
-def test_names_ids_and_beginnings_of_ids():
+def test_objects_are_found_by_name_id_and_id_prefix():
     one, two = service(Global()), replace(service(Global()), id="sx")
     two = replace(two, spec=replace(two.spec, name="s"))
-    assert pick("service", [one, two], "s") is one
-    assert pick("service", [one, two], "web") is one
-    assert pick("service", [two], "s") is two
+    assert find_by_name_or_id("service", [one, two], "s") is one
+    assert find_by_name_or_id("service", [one, two], "web") is one
+    assert find_by_name_or_id("service", [two], "s") is two
     with pytest.raises(NameNotResolved, match=r"service x not found"):
-        pick("service", [one, two], "x")
+        find_by_name_or_id("service", [one, two], "x")
     more = [replace(two, id="ab", spec=one.spec), replace(two, id="ac", spec=one.spec)]
     with pytest.raises(NameNotResolved, match=r"service a is ambiguous \(2 matches found\)"):
-        pick("service", more, "a")
+        find_by_name_or_id("service", more, "a")
 
 
-def test_shapes_leave_out_what_the_engine_leaves_out():
-    shown = service_json(service(Replicated(1)))
+def test_responses_omit_the_fields_that_the_engine_omits():
+    shown = service_to_json(service(Replicated(1)))
     assert shown["Endpoint"] == {"Spec": {}}
     assert "UpdateConfig" not in shown["Spec"]
-    assert "UpdateConfig" in service_json(service(Replicated(1)), with_defaults=True)["Spec"]
-    assert "NodeID" not in task_json(task(State.NEW))
+    assert "UpdateConfig" in service_to_json(service(Replicated(1)), with_defaults=True)["Spec"]
+    assert "NodeID" not in task_to_json(task(State.NEW))

@@ -1,4 +1,4 @@
-"""`docker network …` and what uses networks, on a small swarm, in the words of docker 20.10.24."""
+"""`docker network …` and related commands on a small swarm match docker 20.10.24."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from simswarm.docker.client import UsageError, parse
 from simswarm.docker.client.commands.network import CreateNetworkCommand
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import SimswarmError
-from simswarm.swarm.model.networks import AddressPlan, Driver, Subnet
+from simswarm.swarm.model.networks import Driver, IpamConfig, Subnet
 
 OV2 = (
     "network create -d overlay --attachable --subnet 10.99.0.0/24 --gateway 10.99.0.1 "
@@ -26,7 +26,7 @@ def test_flags_become_a_spec():
     assert spec.labels == (("l", "1"),)
     assert spec.attachable
     subnet = Subnet("10.99.0.0/24", "10.99.0.128/25", "10.99.0.1")
-    assert spec.addresses == AddressPlan(Driver("default"), (subnet,))
+    assert spec.addresses == IpamConfig(Driver("default"), (subnet,))
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_flags_become_a_spec():
         ("-d overlay --subnet 10.0.0.0/24 --gateway 10.1.0.1 n", "no matching subnet for gateway"),
     ],
 )
-def test_what_the_client_refuses(line, text):
+def test_the_client_refuses_invalid_network_arguments(line, text):
     with pytest.raises(UsageError, match=text):
         parse(f"network create {line}")
 
@@ -66,7 +66,7 @@ def swarm() -> Cluster:
     return swarm
 
 
-def test_a_list_shows_who_got_no_driver_because_its_subnet_is_taken(swarm):
+def test_a_network_whose_subnet_is_taken_is_listed_without_a_driver(swarm):
     lines = swarm.docker("network ls").splitlines()
     assert [line[15:].rstrip() for line in lines] == [
         "NAME      DRIVER    SCOPE",
@@ -112,7 +112,7 @@ def test_a_service_shows_its_own_addresses_and_ports(swarm):
         ("service create --name x --network ingress img", "cannot be explicitly attached to the i"),
     ],
 )
-def test_api21_what_the_swarm_refuses(swarm, line, text):
+def test_api21_the_swarm_refuses_invalid_network_requests(swarm, line, text):
     with pytest.raises(CommandFailed, match=text):
         swarm.docker(line)
 
@@ -129,7 +129,7 @@ def test_networks_that_nobody_uses_are_pruned():
     assert swarm.docker("network ls --format '{{.Name}}'").split() == ["ingress", "used"]
     with pytest.raises(CommandFailed, match="invalid filter 'name'"):
         swarm.docker("network prune -f --filter name=used")
-    with pytest.raises(UsageError, match="asks before it removes anything"):
+    with pytest.raises(UsageError, match="cannot prompt for confirmation"):
         parse("network prune")
 
 

@@ -1,4 +1,4 @@
-"""Flags, values and fields that only later clients and engines have, as Docker 28 answers."""
+"""Flags, values and fields of newer clients and engines behave as in Docker 28."""
 
 from __future__ import annotations
 

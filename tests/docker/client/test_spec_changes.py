@@ -10,8 +10,8 @@ from simswarm.docker.client.spec_changes import (
     ListChange,
     NodeChange,
     ServiceChange,
-    changed_node,
-    changed_service,
+    apply_node_change,
+    apply_service_change,
 )
 from simswarm.docker.errors import Refusal
 from simswarm.swarm.base.engine import HealthCheck
@@ -60,14 +60,14 @@ SPEC = ServiceSpec(
 
 
 def changed(settings=None, lists=None, **more):
-    return changed_service(SPEC, ServiceChange(settings or {}, lists or {}, **more))
+    return apply_service_change(SPEC, ServiceChange(settings or {}, lists or {}, **more))
 
 
-def test_no_change_is_no_change():
-    assert changed_service(SPEC, ServiceChange()) == SPEC
+def test_an_update_without_flags_changes_nothing():
+    assert apply_service_change(SPEC, ServiceChange()) == SPEC
 
 
-def test_force_counts_up():
+def test_force_increments_the_counter():
     assert changed(force=True).task.force_update == 1
 
 
@@ -95,9 +95,9 @@ def test_policies_start_from_swarms_defaults():
     assert policy == RestartPolicy(RestartCondition.ANY, 5 * SECOND, 2, None)
 
 
-def test_a_policy_that_is_there_keeps_what_is_not_said():
+def test_an_existing_policy_keeps_its_unspecified_fields():
     once = changed({"update.parallelism": 0})
-    twice = changed_service(once, ServiceChange({"update.delay": SECOND}))
+    twice = apply_service_change(once, ServiceChange({"update.delay": SECOND}))
     assert twice.update == UpdateConfig(0, SECOND, monitor=5 * SECOND)
 
 
@@ -110,9 +110,9 @@ def test_health_checks_are_changed_switched_off_and_on_again():
     assert both.task.container.health == expected
     off = changed(no_health_check=True)
     assert off.task.container.health == HealthCheck(("NONE",))
-    on = changed_service(off, ServiceChange({f"{HEALTH}.test": ("CMD-SHELL", "y")}))
+    on = apply_service_change(off, ServiceChange({f"{HEALTH}.test": ("CMD-SHELL", "y")}))
     assert on.task.container.health == HealthCheck(("CMD-SHELL", "y"))
-    retried = changed_service(off, ServiceChange({f"{HEALTH}.retries": 2}))
+    retried = apply_service_change(off, ServiceChange({f"{HEALTH}.retries": 2}))
     assert retried.task.container.health == HealthCheck(retries=2)
     with pytest.raises(Refusal, match="conflicts"):
         changed({f"{HEALTH}.retries": 1}, no_health_check=True)
@@ -150,14 +150,14 @@ def test_ports_are_added_and_removed_by_target():
 def test_a_global_service_has_no_replicas():
     whole = ServiceSpec("agent", SPEC.task, Global())
     with pytest.raises(Refusal, match="replicas can only be used with replicated mode"):
-        changed_service(whole, ServiceChange(replicas=2))
+        apply_service_change(whole, ServiceChange(replicas=2))
 
 
 def test_a_node_changes_labels_and_availability():
     node = NodeSpec("w1", (("old", "1"),))
     change = NodeChange(ListChange((("disk", "ssd"),), ("old",)), Availability.DRAIN)
-    assert changed_node(node, change) == NodeSpec(
+    assert apply_node_change(node, change) == NodeSpec(
         "w1", (("disk", "ssd"),), availability=Availability.DRAIN
     )
     with pytest.raises(Refusal, match="key nosuch doesn't exist in node's labels"):
-        changed_node(node, NodeChange(ListChange(rm=("nosuch",))))
+        apply_node_change(node, NodeChange(ListChange(rm=("nosuch",))))

@@ -1,6 +1,6 @@
-"""A stack with all that a Compose file may say: the services that docker made of it, and ours.
+"""A stack that uses every Compose key gives the same services as in docker.
 
-`tests/data/docker-stack/specs.json`: what `docker service inspect` showed on docker 20.10.24.
+`tests/data/docker-stack/specs.json` has the output of `docker service inspect` on docker 20.10.24.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def plain(spec: Any) -> Any:
         del reference["SecretID"]
     for reference in task["ContainerSpec"].get("Configs", []):
         del reference["ConfigID"]
-    task["Networks"] = sorted(one["Aliases"] for one in task["Networks"])
+    task["Networks"] = sorted(network["Aliases"] for network in task["Networks"])
     return spec
 
 

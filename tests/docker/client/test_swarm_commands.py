@@ -1,4 +1,4 @@
-"""`docker swarm …` says what docker says, tokens and keys included; what is kept shows neither."""
+"""`docker swarm …` prints what docker prints, but stored output hides tokens and keys."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ def test_the_root_is_shown_and_exchanged(world):
         ("swarm ca --rotate --ca-cert f", "a --ca-key flag and/or --external-ca flag"),
     ],
 )
-def test_what_docker_would_not_even_send(line, why):
+def test_the_client_refuses_invalid_swarm_commands_before_sending(line, why):
     with pytest.raises(UsageError, match=why):
         commands.parse(line)
 
@@ -132,7 +132,7 @@ def test_signers_are_named_in_the_settings_or_with_the_new_root(world):
     assert (update.spec.signing_certificate, update.spec.signing_key) == (b"PEM", b"")
 
 
-def test_what_is_kept_shows_kind_and_fingerprint_alone(world):
+def test_stored_output_shows_only_kind_and_fingerprint(world):
     token = cluster(world).root_ca.worker_token
     kept = without_secrets(f"docker swarm join --token {token} m1:2377")
     assert token not in kept
@@ -142,7 +142,7 @@ def test_what_is_kept_shows_kind_and_fingerprint_alone(world):
     assert without_secrets(f"<{key}>") == f"<SWMKEY:{sha256(key.encode()).hexdigest()[:6]}>"
 
 
-def test_a_manager_that_goes_on_alone_says_how_others_join(world):
+def test_force_new_cluster_prints_the_join_command(world):
     token = cluster(world).root_ca.worker_token
     said = docker(world, "swarm init --force-new-cluster --advertise-addr m1 --listen-addr m1:2377")
     node = world.host("m1").node.node_id
@@ -156,7 +156,7 @@ def test_a_manager_that_goes_on_alone_says_how_others_join(world):
     )
 
 
-def test_a_manager_that_goes_on_alone_takes_new_settings(world):
+def test_force_new_cluster_accepts_new_settings(world):
     said = docker(world, "swarm init --force-new-cluster --autolock --task-history-limit 3")
     assert "SWMKEY-1-" in said.output
     spec = cluster(world).spec
@@ -178,7 +178,7 @@ def test_a_machine_that_leaves_and_joins_again_is_listed_as_two_nodes():
     ]
 
 
-def test_a_manager_that_goes_on_alone_is_ready_when_the_command_ends():
+def test_force_new_cluster_returns_when_the_manager_is_ready():
     swarm = Cluster(1, 0, seed=3)
     swarm.docker("swarm init --force-new-cluster")
     assert swarm.docker("node ls --format '{{.Status}}'") == "Ready"

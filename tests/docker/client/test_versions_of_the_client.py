@@ -40,7 +40,7 @@ def said(line: str, engine: str = "28") -> str:
         ),
     ],
 )
-def test_errors_have_the_words_of_the_client(line, old, new):
+def test_error_messages_match_the_client_version(line, old, new):
     assert (said(line, "20.10"), said(line)) == (old, new)
 
 
@@ -74,4 +74,4 @@ def test_a_missing_env_file_is_named_before_another_mistake():
 )
 def test_a_run_says_that_the_gossip_of_29_is_that_of_28(engine, gossip, is_said):
     swarm = simswarm.Cluster(1, 0, engine=engine, gossip=gossip)
-    assert (GOSSIP_OF_28 in swarm._runner._warnings()) == is_said
+    assert (GOSSIP_OF_28 in swarm._runner._collect_warnings()) == is_said

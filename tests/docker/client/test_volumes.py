@@ -1,4 +1,4 @@
-"""`docker volume …` of cluster volumes, in the words of docker 23 and later."""
+"""`docker volume …` for cluster volumes matches docker 23 and later."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from simswarm.docker.api.object_json import volume_json
+from simswarm.docker.api.object_json import volume_to_json
 from simswarm.docker.client import UsageError, parse
-from simswarm.docker.client.commands.volume import CreateVolumeCommand, volume_list
+from simswarm.docker.client.commands.volume import CreateVolumeCommand, format_volume_list
 from simswarm.docker.flags import ListFormat
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import Unsupported
@@ -49,7 +49,7 @@ def test_flags_become_a_spec():
     )
 
 
-def test_one_flag_makes_it_the_clusters_and_the_rest_has_defaults():
+def test_one_flag_makes_a_cluster_volume_and_the_rest_has_defaults():
     command = parse("volume create --group fast data").command
     assert isinstance(command, CreateVolumeCommand)
     assert command.spec == VolumeSpec(
@@ -60,8 +60,8 @@ def test_one_flag_makes_it_the_clusters_and_the_rest_has_defaults():
 @pytest.mark.parametrize(
     ("line", "error", "text"),
     [
-        ("create data", Unsupported, "a volume of one node, which is not modelled: say --type"),
-        ("create --secret a=b data", Unsupported, "a volume of one node"),
+        ("create data", Unsupported, "a node-local volume, which is not modelled: add --type"),
+        ("create --secret a=b data", Unsupported, "a node-local volume"),
         ("create --type mount --topology-required a=b d", Unsupported, "--topology-required"),
         ("ls --filter name=x", Unsupported, "--filter of docker volume ls"),
         ("prune", Unsupported, "not supported yet"),
@@ -70,7 +70,7 @@ def test_one_flag_makes_it_the_clusters_and_the_rest_has_defaults():
         ("update", UsageError, "requires exactly 1 argument"),
     ],
 )
-def test_what_is_not_even_sent(line, error, text):
+def test_the_client_refuses_invalid_volume_commands_before_sending(line, error, text):
     with pytest.raises(error, match=text):
         parse(f"volume {line}")
 
@@ -82,14 +82,16 @@ def made(name: str, group: str, driver: str, *nodes: str, **fields) -> Volume:
     return Volume(name, spec, info=info, publications=publications)
 
 
-def test_a_list_of_cluster_volumes_is_docker_own():
+def test_the_list_of_cluster_volumes_matches_docker():
     volumes = [
         made("volume4", "group2", "driver2", "n1", "n2"),
         made("volume1", "group1", "driver1", info=None),
         made("volume2", "group1", "driver1", availability=Availability.PAUSE),
         made("volume3", "group2", "driver2", "n1"),
     ]
-    said = volume_list([volume_json(one) for one in volumes], ListFormat(), cluster=True)
+    said = format_volume_list(
+        [volume_to_json(volume) for volume in volumes], ListFormat(), cluster=True
+    )
     assert said.splitlines() == [
         "VOLUME NAME   GROUP     DRIVER    AVAILABILITY   STATUS",
         "volume1       group1    driver1   active         pending creation",
@@ -142,7 +144,7 @@ def test_only_availability_is_updated(swarm):
     assert swarm.docker(form) == "drain"
 
 
-def test_what_is_refused(swarm):
+def test_invalid_input_is_refused(swarm):
     assert (
         refused(swarm, "volume rm nosuch") == "Error response from daemon: volume nosuch not found"
     )

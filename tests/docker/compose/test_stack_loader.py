@@ -1,4 +1,4 @@
-"""Stack files read as docker's client reads them: refusals and warnings, word for word, and values.
+"""Stack files give the same errors, warnings and values as in docker's client.
 
 `tests/data/stack-files.jsonl` was recorded with the clients 20.10.24 and 28.2.2 in `<folder>`.
 """
@@ -40,9 +40,9 @@ def printed(case, client):
             case["files"], client, case.get("environment"), case.get("order", ["s.yml"])
         )
     except StackRefusal as refusal:
-        lines = [*(one.text for one in refusal.remarks), refusal.message]
+        lines = [*(remark.text for remark in refusal.remarks), refusal.message]
     else:
-        lines = [one.text for one in config.remarks]
+        lines = [remark.text for remark in config.remarks]
         lines += [one.unreadable for _, one in config.secrets + config.configs if one.unreadable]
     lines = "\n".join(lines).replace("/<folder>", "<folder>").split("\n")
     return "\n".join(line.rstrip() for line in lines).strip()
@@ -123,7 +123,7 @@ def test_a_second_file_changes_what_it_sets():
     assert web.dns == ("1.1.1.1", "8.8.8.8")
     assert dict(web.environment) == {"A": "1", "B": "3", "C": "4"}
     assert dict(web.networks) == {"back": ServiceNetworkConfig(("two",), ipv4_address="10.0.0.2")}
-    assert [(one.published, one.target) for one in web.ports] == [(80, 80), (81, 8081)]
+    assert [(port.published, port.target) for port in web.ports] == [(80, 80), (81, 8081)]
     assert web.deploy.update_config == UpdateConfig(4, 5_000_000_000)
     assert web.deploy.replicas == 0
 
@@ -151,7 +151,7 @@ def test_ranges_of_ports_cannot_fill_the_memory():
         service(f"ports: [{ports}]")
 
 
-def test_numbers_that_are_none_are_printed_like_in_go():
+def test_non_finite_numbers_are_printed_as_in_go():
     with pytest.raises(StackRefusal, match=r"Non-string key .* NaN"):
         service("environment: {.nan: 1}", OLD)
     with pytest.raises(StackRefusal, match=r"unsupported value: .Inf"):

@@ -1,7 +1,7 @@
-"""Rules that planted bugs break, as predicates: true of the right code, false of the bug's.
+"""Predicates that are true for the correct code and false with a planted bug.
 
-A mutant that does nothing would pass every hunt and look like a success of the code. So each one
-has a predicate here that tells it from the correct code.
+A mutant without any effect would pass every hunt unnoticed. So each mutant has a predicate here
+that distinguishes it from the correct code.
 """
 
 from __future__ import annotations

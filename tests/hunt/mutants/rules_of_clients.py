@@ -73,7 +73,7 @@ def an_earlier_round_confirms_no_later_read():
 def a_read_waits_for_its_index():
     raft = leading()[1].raft
     raft.reads.confirmed = [(99, 1)]
-    return reads.take_results(raft) == ()
+    return reads.take_finished_reads(raft) == ()
 
 
 @rule("L05")

@@ -16,8 +16,8 @@ from simswarm.swarm.raft import Entry, HardState, Membership, Snapshot
 from simswarm.swarm.raft.log import Log
 from simswarm.swarm.raftmember.consensus import REMOVED, Consensus
 from simswarm.swarm.raftmember.keys import NoEncryption
-from simswarm.swarm.raftmember.snapshots import Snapshotter, _Origin, read_snapshot
-from simswarm.swarm.raftmember.wal import WriteAheadLog, read, segment_name
+from simswarm.swarm.raftmember.snapshots import Snapshotter, _SnapshotOrigin, read_snapshot
+from simswarm.swarm.raftmember.wal import WriteAheadLog, read, segment_file_name
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.machine.files import File
 from simswarm.worlds.sim.machine.spill_file import SpillFile
@@ -25,7 +25,7 @@ from tests.hunt.mutants.rules import rule
 from tests.swarm.manager.platter import Platter
 from tests.swarm.raft.harness import Group, member
 
-FIRST, SECOND = segment_name(1), segment_name(2)
+FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 
 
 def entry(term, index):
@@ -40,7 +40,7 @@ def written(*batches, limit=1 << 20):
         wal.append(entries, hard)
         platter.take(out.drain())
         while platter.waiting:
-            wal.written(platter.end().token)
+            wal.on_write_completed(platter.end().token)
     return platter.files
 
 
@@ -100,7 +100,7 @@ class _World:
 @rule("D11")
 def a_member_without_its_disk_stays_away():
     nemesis = Nemesis(_World(), Plan())  # type: ignore[arg-type]
-    nemesis._crash("m1", "disk", 10, "crash")
+    nemesis._crash_member("m1", "disk", 10, "crash")
     return "m1" in nemesis.lost
 
 
@@ -119,7 +119,7 @@ def a_removed_member_stays_away():
 def a_crash_leaves_the_old_snapshot_or_the_new_one():
     out, platter = Outbox(codec.encode, Now(0, 0)), Platter()
     snapshots = Snapshotter({}, NoEncryption(), out, TimerKey("manager", 1, "t"), 0, 0)
-    snapshots._write(Snapshot(5, 1, Membership((1,)), b"state"), _Origin.LEADER)
+    snapshots._write_snapshot(Snapshot(5, 1, Membership((1,)), b"state"), _SnapshotOrigin.LEADER)
     platter.take(out.drain())
     while platter.waiting:
         platter.end()

@@ -48,7 +48,7 @@ def no_prefix_of_the_log_has_a_vote_without_its_term():
     wal = WriteAheadLog(out)
     wal.append((), HardState(1, 1, 0))
     first = out.drain()[0]
-    wal.written(first.token)
+    wal.on_write_completed(first.token)
     wal.append((), HardState(2, 3, 0))
     records = [*first.records, *(r for write in out.drain() for r in write.records)]
     from simswarm.swarm.base.records import frame_file

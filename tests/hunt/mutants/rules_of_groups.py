@@ -248,8 +248,8 @@ def a_change_is_in_force_when_it_is_applied():
 @rule("M13")
 def a_newcomer_has_to_catch_up():
     seen = Progress(1, 10)
-    seen.begin_round(10, 0)
-    seen.update_round(10, 1, 10)
+    seen.begin_catch_up_round(10, 0)
+    seen.update_catch_up_round(10, 1, 10)
     return not seen.caught_up
 
 

@@ -1,7 +1,7 @@
-"""One hunt finds a planted bug, and the same hunt has nothing to say against the right code.
+"""A hunt finds its planted bug, and the same hunt passes on the correct code.
 
-Each seed is one that is known to find its bug, of a mechanism of its own. A change of what is drawn
-moves them: `simswarm hunt --mutant ID` names another.
+Each seed is known to find its bug, and each bug is in a different mechanism. A change to plan
+generation invalidates the seeds: `simswarm hunt --mutant ID` finds a new one.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.hunt.mutants import MUTANTS, planted
-from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.run import play
 
 SEEDS = {
@@ -27,7 +27,7 @@ SEEDS = {
 
 @pytest.mark.parametrize(("id", "seed"), SEEDS.items())
 def test_a_hunt_finds_the_bug_and_nothing_else(id, seed):
-    plan = plan_of(seed, "swarm")
+    plan = generate_plan(seed, "swarm")
     with planted(id):
         found = play(plan)
     assert found.violated
@@ -48,6 +48,6 @@ BEGINNINGS = {
 @pytest.mark.parametrize(
     ("id", "seed", "invariant"), [(id, *row) for id, row in BEGINNINGS.items()]
 )
-def test_a_bug_is_seen_where_it_begins_not_where_it_ends(id, seed, invariant):
+def test_a_bug_is_detected_at_its_cause_not_at_its_symptom(id, seed, invariant):
     with planted(id):
-        assert play(plan_of(seed, "swarm")).invariant == invariant
+        assert play(generate_plan(seed, "swarm")).invariant == invariant

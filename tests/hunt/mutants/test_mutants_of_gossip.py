@@ -4,10 +4,10 @@ import pytest
 
 import simswarm
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.target import SwarmTarget
 from simswarm.runner.outcome import checks
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from tests.hunt.swarm_mutants import GOSSIP_MUTANTS
 
 CHANGING_NETWORKS = """\
@@ -50,7 +50,9 @@ def hunted(tmp_path):
 
     def failures(id, seeds):
         path.write_text(SCENARIOS.get(id, CHANGING_NETWORKS))
-        target = Swarm(lock(load_scenario(path, {"x-mutant": id} if id else {})))
+        target = SwarmTarget(
+            format_locked_scenario(load_scenario(path, {"x-mutant": id} if id else {}))
+        )
         for seed in seeds:
             yield from run_scenario(target.scenario(seed), digest=False).failures
 
@@ -65,7 +67,7 @@ def test_a_hunt_finds_the_planted_bug(id, hunted, monkeypatch):
 
 
 @pytest.mark.slow
-def test_hunts_of_the_correct_code_hold(hunted):
+def test_hunts_of_the_correct_code_pass(hunted):
     assert list(hunted("", range(1, 3))) == []
 
 

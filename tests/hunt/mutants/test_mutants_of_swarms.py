@@ -1,5 +1,4 @@
-"""Every planted bug of the control plane is caught by the invariant it breaks, in a small swarm;
-without it the same swarm breaks none."""
+"""Every planted control plane bug violates its invariant in a small swarm that otherwise passes."""
 
 from __future__ import annotations
 
@@ -383,7 +382,9 @@ OF_RAFT = {
 def broken(run: Run) -> list[str]:
     """The names of what did not hold."""
     names = [invariant.name for invariant in run.invariants if not invariant.holds]
-    return names + [one.name for one in run.expectations if one.verdict == "fail"]
+    return names + [
+        expectation.name for expectation in run.expectations if expectation.verdict == "fail"
+    ]
 
 
 @pytest.mark.slow
@@ -397,7 +398,7 @@ def test_a_planted_bug_is_caught_by_the_invariant_it_breaks(id):
 
 
 def test_every_invariant_of_the_control_plane_has_a_bug_that_breaks_it():
-    watched = {one.name for one in simswarm.run(SHOWN["O28"]).invariants}
+    watched = {invariant.name for invariant in simswarm.run(SHOWN["O28"]).invariants}
     watched -= OF_RAFT
     shown = {name for mutant in CONTROL_PLANE_MUTANTS.values() for name in mutant.caught_by}
     assert watched - shown == set()

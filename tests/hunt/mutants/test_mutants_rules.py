@@ -31,7 +31,7 @@ def test_n13_sends_a_snapshot_with_an_index_that_is_one_too_high():
         assert sent[0].snapshot.index == group[1].raft.snapshot.index + 1
 
 
-def test_what_is_planted_is_gone_again_whatever_happens():
+def test_a_planted_bug_is_always_removed_afterwards():
     with pytest.raises(ZeroDivisionError):
         fail_with_a_bug_planted()
     assert RULES["E24"]()

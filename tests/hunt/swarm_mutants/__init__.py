@@ -1,4 +1,4 @@
-"""Planted bugs that only a whole swarm shows. They prove that its invariants can fail.
+"""Planted bugs that only appear in a full swarm. They prove that its invariants can fail.
 
 Importing this package registers the bugs in the current process, so that `planted("O17")` and a
 scenario's `x-mutant: O17` work. The ids of `gossip` begin with Q, and all others with O.

@@ -37,7 +37,7 @@ def _keep_incarnation(original: Any, members: MemberList, news: Suspect | Dead, 
     "Q02",
     "all gossip about an unknown member is dropped, even that it is alive",
     caught_by=(rules.PRECEDENCE,),
-    changes="swarm.gossip.agent.GossipAgent._on_parts",
+    changes="swarm.gossip.agent.GossipAgent._on_packet_messages",
     rule="SWIM 3.2",
     report=f"{GITHUB}/hashicorp/memberlist/issues/311",
 )
@@ -66,7 +66,7 @@ bug(
     "Q05",
     "a member doesn't notice that an accusation is about itself",
     caught_by=(rules.REFUTATION,),
-    changes=f"{MEMBERS}._refute",
+    changes=f"{MEMBERS}._refute_accusation",
     rule="SWIM 4.2",
     report=f"{GITHUB}/localghost/membership/issues/36",
 )(lambda *_: None)
@@ -76,7 +76,7 @@ bug(
     "Q06",
     "a suspicion needs no confirmation, so a slow member declares healthy ones dead",
     caught_by=(rules.SUSPICION,),
-    changes="swarm.gossip.timing.suspicion_timeouts",
+    changes="swarm.gossip.timing.compute_suspicion_timeouts",
     rule="Lifeguard IV.B",
     report=f"{GITHUB}/hashicorp/serf/issues/336",
 )(lambda original, *group: original(*group)[-1:])
@@ -86,7 +86,7 @@ bug(
     "Q08",
     "peers forge tombstones with a later time for a node that leaves a network",
     caught_by=(rules.NEWEST,),
-    changes=f"{DB}._mark_deleted",
+    changes=f"{DB}._mark_entries_deleted",
     rule="only its owner gives an entry a new time",
     report=f"{GITHUB}/moby/moby/issues/47728",
 )
@@ -143,7 +143,7 @@ def _reap_early(original: Any, db: NetworkDB) -> None:
     "Q13",
     "a relayed tombstone gets its full time again, so it circulates for ever",
     caught_by=(rules.TOMBSTONES,),
-    changes=f"{DB}._store",
+    changes=f"{DB}._store_table_event",
     rule="a tombstone carries its remaining time",
     report=f"{GITHUB}/moby/libnetwork/pull/1944",
 )
@@ -168,6 +168,6 @@ bug(
     "Q16",
     "messages are repeated a hundred times, whatever the size of the group",
     caught_by=(rules.RETRANSMITS,),
-    changes="swarm.gossip.broadcasts.retransmit_limit",
+    changes="swarm.gossip.broadcasts.compute_retransmit_limit",
     rule="SWIM 4.1",
 )(lambda *_: 100)

@@ -1,4 +1,4 @@
-"""Planted bugs of orchestrators: what swarms do wrong though their managers agree (group O).
+"""Planted bugs of orchestrators, which occur although consensus works (group O).
 
 They are hunted in whole swarms (`hunt/swarm/`, `scenarios/hunting/`). Ids from O40 on are rules
 without a public report.
@@ -7,7 +7,7 @@ without a public report.
 argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; swarmkit manager/orchestrator.
-Not here: placement, nodes and what agents report (`placement.py`).
+Bugs of placement, nodes and agents' reports are in `placement.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
 from simswarm.swarm.manager.orchestrator.restart import RestartHistory, RestartSupervisor
 from simswarm.swarm.manager.orchestrator.tasks import Slot, SlotKey, new_task
-from simswarm.swarm.manager.orchestrator.updates import UpdateRun, Verdict, Worker
+from simswarm.swarm.manager.orchestrator.updates import FailureResponse, RollingUpdate, SlotUpdater
 from simswarm.swarm.model.objects import Node, Service, Task, TaskState, UpdateState
 from simswarm.swarm.store import Tx
 
@@ -33,7 +33,7 @@ MOBY = "https://github.com/moby/moby"
 def with_config(**changes: object) -> Callable[..., None]:
     """Return a wrong constructor of updates: they have another configuration than the service."""
 
-    def wrong(original: Any, run: UpdateRun, *args: object) -> None:
+    def wrong(original: Any, run: RollingUpdate, *args: object) -> None:
         original(run, *args)
         run.config = replace(run.config, **changes)
 
@@ -59,7 +59,7 @@ def _a_loop_goes_on(original: Any, manager: Manager) -> None:
     "O10",
     "scaling down deletes tasks that run, and gives their addresses to others",
     caught_by=("running tasks are not deleted",),
-    changes="swarm.manager.orchestrator.replicated.ReplicatedOrchestrator._remove",
+    changes="swarm.manager.orchestrator.replicated.ReplicatedOrchestrator._remove_slots",
     rule="a task is shut down first, and deleted when it has stopped",
     report=f"{SWARMKIT}/issues/2407",
 )
@@ -83,7 +83,7 @@ bug(
     "O13",
     "ended tasks are kept for ever",
     caught_by=("task history limit is respected",),
-    changes="swarm.manager.orchestrator.reaper.TaskReaper._history_limit",
+    changes="swarm.manager.orchestrator.reaper.TaskReaper._get_history_limit",
     rule="the task history limit",
     report=f"{MOBY}/issues/35637",
 )(lambda *_: 1 << 30)
@@ -154,7 +154,7 @@ bug(
     "O25",
     "a new leader does not know how often slots were restarted",
     caught_by=("restarts follow the restart policy",),
-    changes="swarm.manager.orchestrator.reconciler._rebuild_history",
+    changes="swarm.manager.orchestrator.reconciler._rebuild_restart_history",
     rule="attempts are counted from the tasks that are kept",
     report=f"{SWARMKIT}/pull/2332",
 )(lambda *_: None)
@@ -164,7 +164,7 @@ bug(
     "O26",
     "a replacement does not wait until its predecessor has stopped",
     caught_by=("replacements do not start early",),
-    changes="swarm.manager.orchestrator.restart.RestartSupervisor.begin",
+    changes="swarm.manager.orchestrator.restart.RestartSupervisor.schedule_start",
     rule="stop first, then start",
     report=f"{SWARMKIT}/pull/607",
 )(lambda original, restarts, old, new_id, delay: original(restarts, None, new_id, delay))
@@ -174,11 +174,11 @@ bug(
     "O28",
     "an update is complete as soon as its last task runs",
     caught_by=("updates respect parallelism and order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.begin_monitoring",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.begin_monitoring",
     rule="the last slot is monitored, too",
     report=f"{SWARMKIT}/issues/1245",
 )
-def _monitoring_is_skipped(original: Any, run: UpdateRun) -> int:
+def _monitoring_is_skipped(original: Any, run: RollingUpdate) -> int:
     original(run)
     return 0
 
@@ -187,15 +187,15 @@ def _monitoring_is_skipped(original: Any, run: UpdateRun) -> int:
     "O29",
     "an update forgets its last slot",
     caught_by=("updates respect parallelism and order", "converged"),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.hand_out",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.assign_slots",
     rule="an update ends when every slot is new",
     report=f"{MOBY}/issues/37493",
 )
-def _a_slot_is_forgotten(original: Any, run: UpdateRun) -> list[Worker]:
-    if len(run.slots) > 1 and run._handed_out == 0:
+def _a_slot_is_forgotten(original: Any, run: RollingUpdate) -> list[SlotUpdater]:
+    if len(run.slots) > 1 and run._next_slot == 0:
         run.slots = run.slots[:-1]
         del run.workers[len(run.slots) :]
-    found: list[Worker] = original(run)
+    found: list[SlotUpdater] = original(run)
     return found
 
 
@@ -203,8 +203,8 @@ bug(
     "O30",
     "scaling down takes the highest slots, whatever they do",
     caught_by=("scale-down prefers unassigned tasks",),
-    changes="swarm.manager.orchestrator.replicated.keep_order, "
-    "swarm.manager.orchestrator.tasks.keep_order",
+    changes="swarm.manager.orchestrator.replicated.sort_slots_by_priority, "
+    "swarm.manager.orchestrator.tasks.sort_slots_by_priority",
     rule="tasks without a node go first",
     report=f"{SWARMKIT}/issues/1095",
 )(lambda _, found: sorted(found, key=_number))
@@ -227,14 +227,14 @@ bug(
     "O41",
     "an update works on all slots at once",
     caught_by=("updates respect parallelism and order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.__init__",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.__init__",
     rule="update_config.parallelism",
 )
 def _all_at_once(
-    original: Any, run: UpdateRun, number: int, service: Service, found: list[Slot]
+    original: Any, run: RollingUpdate, number: int, service: Service, found: list[Slot]
 ) -> None:
     original(run, number, service, found)
-    run.workers = [Worker(number) for number in range(len(found))]
+    run.workers = [SlotUpdater(number) for number in range(len(found))]
 
 
 bug(
@@ -250,7 +250,7 @@ bug(
     "O51",
     "every failing update or rollback is rolled back, whatever its failure action",
     caught_by=("update states change in a valid order",),
-    changes="swarm.manager.orchestrator.updates.pause",
+    changes="swarm.manager.orchestrator.updates.pause_update",
     rule="a rollback is never rolled back",
 )
 def _rollback_is_rolled_back(_: Any, tx: Tx, service_id: str, message: str) -> None:
@@ -264,7 +264,7 @@ bug(
     "O43",
     "a job runs all its tasks at once",
     caught_by=("jobs stay within their limits",),
-    changes="swarm.manager.orchestrator.jobs.to_create",
+    changes="swarm.manager.orchestrator.jobs.count_tasks_to_create",
     rule="max_concurrent",
 )(lambda _, mode, complete, running: max(0, mode.total_completions - complete - running))
 
@@ -301,7 +301,7 @@ bug(
     "O60",
     "tasks that were to be removed are never deleted",
     caught_by=("ended tasks are reaped",),
-    changes="swarm.manager.orchestrator.reaper.TaskReaper._mark",
+    changes="swarm.manager.orchestrator.reaper.TaskReaper._mark_for_cleanup",
     rule="a task that was scaled down is deleted when it has stopped",
 )(lambda *_: None)
 
@@ -323,7 +323,7 @@ bug(
     "O62",
     "an update goes from slot to slot without a delay",
     caught_by=("updates respect parallelism and order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.__init__",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.__init__",
     rule="update_config.delay",
 )(with_config(delay=0))
 
@@ -332,7 +332,7 @@ bug(
     "O63",
     "a new leader ignores the rest of restart delays",
     caught_by=("replacements do not start early",),
-    changes="swarm.manager.orchestrator.reconciler._resume_start",
+    changes="swarm.manager.orchestrator.reconciler._resume_delayed_start",
     rule="the next leader waits for the rest of a restart delay",
 )
 def _delays_are_forgotten(_: Any, task: Task, restarts: RestartSupervisor, now: int) -> None:
@@ -344,25 +344,29 @@ def _delays_are_forgotten(_: Any, task: Task, restarts: RestartSupervisor, now: 
     "O64",
     "a failing update is rolled back where it was to be paused",
     caught_by=("update states change in a valid order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.judge",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.evaluate_failure",
     rule="update_config.failure_action",
 )
-def _back_instead_of_paused(original: Any, run: UpdateRun, task_id: str, now: int) -> Verdict:
-    verdict: Verdict = original(run, task_id, now)
-    return Verdict.ROLL_BACK if verdict == Verdict.PAUSE else verdict
+def _back_instead_of_paused(
+    original: Any, run: RollingUpdate, task_id: str, now: int
+) -> FailureResponse:
+    verdict: FailureResponse = original(run, task_id, now)
+    return FailureResponse.ROLL_BACK if verdict == FailureResponse.PAUSE else verdict
 
 
 @bug(
     "O83",
     "an update ignores failures of tasks that have reached RUNNING",
     caught_by=("updates respect parallelism and order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.judge",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.evaluate_failure",
     rule="update_config.monitor",
 )
-def _late_failure_is_ignored(original: Any, run: UpdateRun, task_id: str, now: int) -> Verdict:
+def _late_failure_is_ignored(
+    original: Any, run: RollingUpdate, task_id: str, now: int
+) -> FailureResponse:
     if run._created.get(task_id) is not None:
-        return Verdict.CONTINUE
-    verdict: Verdict = original(run, task_id, now)
+        return FailureResponse.CONTINUE
+    verdict: FailureResponse = original(run, task_id, now)
     return verdict
 
 
@@ -370,7 +374,7 @@ bug(
     "O71",
     "scaling down leaves the surplus running",
     caught_by=("services have the desired tasks",),
-    changes="swarm.manager.orchestrator.replicated.ReplicatedOrchestrator._remove",
+    changes="swarm.manager.orchestrator.replicated.ReplicatedOrchestrator._remove_slots",
     rule="a service has as many tasks as replicas",
 )(lambda original, orchestrator, batch, surplus, dead: original(orchestrator, batch, (), dead))
 
@@ -379,6 +383,6 @@ bug(
     "O72",
     "a new leader never starts tasks that waited for their restart delay",
     caught_by=("delayed tasks are started",),
-    changes="swarm.manager.orchestrator.reconciler._resume_start",
+    changes="swarm.manager.orchestrator.reconciler._resume_delayed_start",
     rule="the next leader waits for the rest of a restart delay",
 )(lambda *_: None)

@@ -13,8 +13,8 @@ from typing import Any
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.manager.dispatcher import sessions
-from simswarm.swarm.manager.dispatcher.status import ApplyUpdates
-from simswarm.swarm.manager.orchestrator.tasks import is_valid_node
+from simswarm.swarm.manager.dispatcher.status import StatusUpdatesWrite
+from simswarm.swarm.manager.orchestrator.tasks import can_node_keep_tasks
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
 from simswarm.swarm.manager.scheduler.spread import GroupPlacement, Rank
 from simswarm.swarm.manager.scheduler.tracker import Tracker
@@ -55,7 +55,7 @@ bug(
     "O06",
     "a failed allocation is never tried again",
     caught_by=("converged",),
-    changes="swarm.manager.allocator.allocator.Allocator._retry",
+    changes="swarm.manager.allocator.allocator.Allocator._retry_failed_allocations",
     rule="a task that waits for an address gets the next free one",
     report=f"{MOBY}/issues/37338",
 )(lambda *_: None)
@@ -169,10 +169,12 @@ bug(
     "O48",
     "whatever an agent reports is written, older states too",
     caught_by=("task states only move forward",),
-    changes="swarm.manager.dispatcher.status.ApplyUpdates._put_status",
+    changes="swarm.manager.dispatcher.status.StatusUpdatesWrite._write_task_status",
     rule="a task's state never goes back",
 )
-def _states_fall(_: Any, update: ApplyUpdates, tx: Tx, task_id: str, status: TaskStatus) -> None:
+def _states_fall(
+    _: Any, update: StatusUpdatesWrite, tx: Tx, task_id: str, status: TaskStatus
+) -> None:
     from simswarm.swarm.base.values import replace
     from simswarm.swarm.model.objects import TaskState
 
@@ -191,7 +193,7 @@ bug(
     changes="swarm.manager.orchestrator.global_services.GlobalOrchestrator._reconcile_node",
     rule="a global service has a task on every node",
     report=f"{SWARMKIT}/issues/2321",
-)(lambda original, loop, batch, node: is_valid_node(node) or original(loop, batch, node))
+)(lambda original, loop, batch, node: can_node_keep_tasks(node) or original(loop, batch, node))
 
 
 bug(
@@ -200,7 +202,7 @@ bug(
     caught_by=("unavailable nodes lose their tasks",),
     changes="swarm.manager.orchestrator.global_services.GlobalOrchestrator._reconcile_node",
     rule="a drained node runs nothing",
-)(lambda original, loop, batch, node: not is_valid_node(node) or original(loop, batch, node))
+)(lambda original, loop, batch, node: not can_node_keep_tasks(node) or original(loop, batch, node))
 
 
 @bug(
@@ -230,24 +232,24 @@ bug(
     "O80",
     "the nodes with the most tasks get the next ones",
     caught_by=("tasks are spread evenly",),
-    changes="swarm.manager.scheduler.spread.GroupPlacement._rank",
+    changes="swarm.manager.scheduler.spread.GroupPlacement._rank_node",
     rule="the emptiest node is taken",
 )
 def _fullest_first(patch: Patch) -> None:
-    original: Any = GroupPlacement._rank
+    original: Any = GroupPlacement._rank_node
 
     def mutant(placement: GroupPlacement, info: NodeInfo) -> Rank:
         failures, of_service, in_all = original(placement, info)
         return failures, -of_service, -in_all
 
-    patch.attribute(GroupPlacement, "_rank", mutant)
-    patch.attribute(GroupPlacement, "_least_loaded", lambda *_: None)
+    patch.attribute(GroupPlacement, "_rank_node", mutant)
+    patch.attribute(GroupPlacement, "_find_least_loaded_nodes", lambda *_: None)
 
 
 bug(
     "O81",
     "placement preferences are ignored",
     caught_by=("tasks are spread evenly",),
-    changes="swarm.manager.scheduler.spread.preference_levels",
+    changes="swarm.manager.scheduler.spread.parse_preference_levels",
     rule="placement preferences",
 )(lambda *_: ())

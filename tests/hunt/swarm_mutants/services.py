@@ -14,16 +14,16 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
-from simswarm.swarm.agent.task import Step, next_step
+from simswarm.swarm.agent.task import Step, determine_next_step
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import NodeAddresses
-from simswarm.swarm.manager.allocator.services import DYNAMIC_FIRST, Ports, Services
+from simswarm.swarm.manager.allocator.services import FIRST_DYNAMIC_PORT, Ports, Services
 from simswarm.swarm.manager.ca import rotation
 from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.orchestrator.reconciler import ServiceOrchestrator
 from simswarm.swarm.manager.orchestrator.restart import RestartHistory
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
-from simswarm.swarm.manager.orchestrator.updates import UpdateRun, UpdateSupervisor, Worker
+from simswarm.swarm.manager.orchestrator.updates import RollingUpdate, SlotUpdater, UpdateSupervisor
 from simswarm.swarm.manager.scheduler.nodeinfo import Volumes
 from simswarm.swarm.manager.work_queue import Batch
 from simswarm.swarm.model.constraints import node_matches
@@ -38,7 +38,7 @@ bug(
     "O82",
     "a drained node keeps its tasks of replicated services",
     caught_by=("unavailable nodes lose their tasks",),
-    changes="swarm.manager.orchestrator.replicated.is_valid_node",
+    changes="swarm.manager.orchestrator.replicated.can_node_keep_tasks",
     rule="a drained node runs nothing",
 )(lambda _, node: node is not None and node.status.state != NodeState.DOWN)
 
@@ -47,7 +47,7 @@ bug(
     "O84",
     "an update stops at the first failure, whatever its max_failure_ratio",
     caught_by=("updates tolerate the allowed failures",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.__init__",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.__init__",
     rule="update_config.max_failure_ratio",
 )(with_config(max_failure_ratio=0.0))
 
@@ -56,7 +56,7 @@ bug(
     "O85",
     "an update stops old tasks before the new ones run, whatever its order is",
     caught_by=("updates respect parallelism and order",),
-    changes="swarm.manager.orchestrator.updates.UpdateRun.__init__",
+    changes="swarm.manager.orchestrator.updates.RollingUpdate.__init__",
     rule="update_config.order: start-first",
 )(with_config(order=UpdateOrder.STOP_FIRST))
 
@@ -131,11 +131,11 @@ bug(
     "O91",
     "all ports that services leave open get the same number",
     caught_by=("addresses and ports are unique",),
-    changes="swarm.manager.allocator.services.Ports._take",
+    changes="swarm.manager.allocator.services.Ports._allocate_port",
     rule="a published port belongs to one service",
 )
 def _one_port_for_all(original: Any, ports: Ports, port: Port) -> Port | None:
-    return original(ports, port) if port.published else replace(port, published=DYNAMIC_FIRST)
+    return original(ports, port) if port.published else replace(port, published=FIRST_DYNAMIC_PORT)
 
 
 bug(
@@ -151,7 +151,7 @@ bug(
     "O93",
     "tasks of a global job that have failed are not replaced",
     caught_by=("jobs stay within their limits",),
-    changes="swarm.manager.orchestrator.jobs.JobsOrchestrator._restart_ended",
+    changes="swarm.manager.orchestrator.jobs.JobsOrchestrator._restart_failed_tasks",
     rule="a job goes on until enough tasks are complete",
 )(lambda *_: True)
 
@@ -165,14 +165,14 @@ bug(
 )
 def _volumes_are_always_shared(patch: Patch) -> None:
     patch.attribute(Volumes, "reserve", lambda *_: None)
-    patch.attribute(Volumes, "unused", lambda *_: [])
+    patch.attribute(Volumes, "find_unused_publications", lambda *_: [])
 
 
 bug(
     "O95",
     "cluster volumes stay on nodes that no longer need them",
     caught_by=("volumes only where needed",),
-    changes="swarm.manager.scheduler.nodeinfo.Volumes.unused",
+    changes="swarm.manager.scheduler.nodeinfo.Volumes.find_unused_publications",
     rule="a volume that no task uses is unpublished",
 )(lambda *_: [])
 
@@ -209,7 +209,7 @@ def _removed_nodes_keep_replicas(
 )
 def _memory_is_endless(original: Any, filter: Any, task: Task) -> bool:
     asked: bool = original(filter, task)
-    filter._wanted = replace(filter._wanted, memory_bytes=0)
+    filter._reservations = replace(filter._reservations, memory_bytes=0)
     return asked
 
 
@@ -217,7 +217,7 @@ bug(
     "O99",
     "scaling down takes the highest slots, wherever they are",
     caught_by=("scale-down prefers unassigned tasks",),
-    changes="swarm.manager.orchestrator.replicated.keep_order",
+    changes="swarm.manager.orchestrator.replicated.sort_slots_by_priority",
     rule="the most crowded nodes lose tasks first",
 )(lambda _, found: found)
 
@@ -226,7 +226,7 @@ bug(
     "O65",
     "a job never uses a slot again, and doubles up in the first",
     caught_by=("jobs stay within their limits",),
-    changes="swarm.manager.orchestrator.jobs.free_numbers",
+    changes="swarm.manager.orchestrator.jobs.find_free_slot_numbers",
     rule="slots of tasks that were given up are used again",
 )
 def _slots_are_used_once(_: Any, live: Iterable[int], count: int, first: int) -> list[int]:
@@ -330,7 +330,7 @@ bug(
     "O76",
     "an update gives the ports that a service leaves open new numbers",
     caught_by=("addresses and ports are unique",),
-    changes="swarm.manager.allocator.services.wanted_ports",
+    changes="swarm.manager.allocator.services.list_requested_ports",
     rule="a port that was chosen is kept",
 )(lambda _, spec, endpoint: spec.ports)
 
@@ -339,7 +339,7 @@ bug(
     "O77",
     "a node that changes is taken to have half of its memory",
     caught_by=("tasks are not replaced without reason",),
-    changes="swarm.manager.orchestrator.enforcers.tasks_to_reject",
+    changes="swarm.manager.orchestrator.enforcers.find_tasks_to_reject",
     rule="only tasks that no longer fit are rejected",
 )
 def _memory_is_halved(original: Any, tx: Tx, node: Node, rules: Rules) -> list[str]:
@@ -388,8 +388,8 @@ bug(
     "O101",
     "failures of an old version of a service count against the new one",
     caught_by=("tasks are spread evenly",),
-    changes="swarm.manager.scheduler.nodeinfo.service_version, "
-    "swarm.manager.scheduler.spread.service_version",
+    changes="swarm.manager.scheduler.nodeinfo.get_service_version_key, "
+    "swarm.manager.scheduler.spread.get_service_version_key",
     rule="failures are counted by version",
 )(lambda _, task: (task.service_id, 0))
 
@@ -398,7 +398,7 @@ bug(
     "O102",
     "a new leader leaves tasks of global jobs on drained nodes",
     caught_by=("services have the desired tasks",),
-    changes="swarm.manager.orchestrator.jobs.is_valid_node",
+    changes="swarm.manager.orchestrator.jobs.can_node_keep_tasks",
     rule="a new leader stops tasks on unavailable nodes",
 )(lambda _, node: node is not None)
 
@@ -416,23 +416,23 @@ patched_bug(
     "O104",
     "a node doesn't stop tasks that should be shut down",
     caught_by=("ended tasks are reaped",),
-    changes="swarm.agent.task.next_step",
+    changes="swarm.agent.task.determine_next_step",
     rule="a task with a desired state above RUNNING is shut down",
 )
 def _nobody_stops(_: Any, state: TaskState, desired: TaskState) -> Step:
     if state == TaskState.RUNNING and desired >= TaskState.SHUTDOWN:
         return Step.WATCH
-    return next_step(state, desired)
+    return determine_next_step(state, desired)
 
 
 @bug(
     "O160",
     "a start-first update shuts the old task down although the new one has failed",
     caught_by=("updates keep the promised availability",),
-    changes="swarm.manager.orchestrator.updates.UpdateSupervisor._reached",
+    changes="swarm.manager.orchestrator.updates.UpdateSupervisor._on_task_running_or_ended",
     rule="update_config.order: start-first",
 )
 def _failed_task_relieves(
-    original: Any, updates: UpdateSupervisor, run: UpdateRun, worker: Worker, _: TaskState
+    original: Any, updates: UpdateSupervisor, run: RollingUpdate, worker: SlotUpdater, _: TaskState
 ) -> None:
     original(updates, run, worker, TaskState.RUNNING)

@@ -28,7 +28,7 @@ bug(
     "O54",
     "the old root certificate is removed while nodes still need it",
     caught_by=("nodes trust each other",),
-    changes="swarm.manager.ca.rotation._has_moved",
+    changes="swarm.manager.ca.rotation._has_node_adopted_new_root",
     rule="a rotation ends when every node has moved",
 )(lambda *_: True)
 
@@ -37,7 +37,7 @@ bug(
     "O55",
     "certificates of a new root lack the cross-signed intermediate",
     caught_by=("nodes trust each other",),
-    changes="swarm.manager.ca.server.authority_of",
+    changes="swarm.manager.ca.server.get_signing_authority",
     rule="during a root rotation, nodes with the old root trust all certificates",
 )(lambda original, root_ca: replace(original(root_ca), intermediates=b""))
 
@@ -68,7 +68,7 @@ bug(
     rule="only managers have the Raft log and its keys",
 )
 def _manager_files_stay(_: Any, membership: RaftMembershipClient) -> None:
-    membership.member, membership._wanted = None, False
+    membership.member, membership._should_be_manager = None, False
 
 
 bug(
@@ -104,14 +104,14 @@ def _first_user_releases(
     "O21",
     "a node forgets tasks that have ended, and starts them again when they are assigned",
     caught_by=("containers start only once",),
-    changes="swarm.agent.worker.Worker._put",
+    changes="swarm.agent.worker.Worker._add_or_update_task",
     rule="a node keeps the states of its own tasks",
     report=f"{SWARMKIT}/pull/639",
 )
 def _ended_task_starts_again(original: Any, worker: Worker, task: Task) -> None:
     known = worker._database.tasks.get(task.id)
     if known is not None and is_terminal(known.status.state):
-        worker._drop(task.id)
+        worker._drop_task(task.id)
         task = replace(task, status=TaskStatus(TaskState.ASSIGNED, 0))
     original(worker, task)
 

@@ -19,6 +19,6 @@ def results_of(main, *faults, members=1, seed=1, **settings) -> list:
             results.append(main(self))
 
     plan = lab.Plan(seed=seed, members=members, clients=0, faults=faults, **settings)
-    outcome = lab.play(Member, plan, ignore="progress")
+    outcome = lab.run_plan(Member, plan, ignore="progress")
     assert not outcome.violated, outcome.message
     return results

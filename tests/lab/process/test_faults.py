@@ -1,4 +1,4 @@
-"""Programs meet the lab's faults as they would meet real ones."""
+"""The lab's faults affect programs as real faults would."""
 
 import contextlib
 import os
@@ -65,7 +65,7 @@ def test_lost_data_does_not_return_at_a_later_boot():
         assert later == [first, first]
 
 
-def test_syncing_the_folder_does_not_sync_a_renamed_file():
+def test_syncing_the_directory_does_not_sync_a_renamed_file():
     def main(adapter):
         new, state = Path(adapter.folder, "new"), Path(adapter.folder, "state")
         if not state.exists():

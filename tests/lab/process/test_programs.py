@@ -1,4 +1,4 @@
-"""Whole programs in the lab: ours, with and without mistakes, and a library from PyPI."""
+"""Complete programs in the lab: ours, with and without bugs, and a library from PyPI."""
 
 import asyncio
 import io
@@ -17,16 +17,16 @@ from idna import encode
 
 from simswarm import lab
 from simswarm.cli.app import run
-from simswarm.lab.planning import PlanOptions, plan_for_seed
-from simswarm.lab.process.seam import _class_switch
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
+from simswarm.lab.process.seam import _build_dispatching_class
 from simswarm.lab.recorder import record
-from simswarm.lab.run import Subject
+from simswarm.lab.run import NodeUnderTest
 from tools.foreign.rafts import PROGRAMS, hunt
 from tools.foreign.server import CORRECT
 from tools.foreign.tcp_member import tcp_member
 
 ROOT = Path(__file__).parents[3]
-CALM = {"members": 1, "seeds": 1, "profile": "calm", "budget": 0}
+CALM = {"members": 1, "seeds": 1, "profile": "no-faults", "budget": 0}
 
 
 @pytest.mark.slow
@@ -51,10 +51,12 @@ def test_a_planted_mistake_is_found(program, mistake, staged):
 
 @pytest.mark.slow
 def test_a_run_is_the_same_in_another_process_and_while_it_is_recorded():
-    node, plan = tcp_member(CORRECT), plan_for_seed(2, PlanOptions())
-    recorded, transcript = record(Subject(node), plan)
+    node, plan = tcp_member(CORRECT), generate_plan_for_seed(2, PlanOptions())
+    recorded, transcript = record(NodeUnderTest(node), plan)
     assert (
-        recorded.digest == lab.play(node, plan).digest == lab.play(node, plan, hash_seed=7).digest
+        recorded.digest
+        == lab.run_plan(node, plan).digest
+        == lab.run_plan(node, plan, hash_seed=7).digest
     )
     kinds = {sent.text.split()[0] for step in transcript.steps for sent in step.sent}
     assert kinds == {"TCP", "vote_for_me", "vote", "append", "appended"}
@@ -130,7 +132,7 @@ def test_a_refused_command_that_takes_effect_is_noticed():
             return output
 
     plan = lab.Plan(members=1, clients=1, fault_phase=500, ops=("read", "append"), retry=False)
-    assert lab.play(Lies, plan).invariant == "linearizable"
+    assert lab.run_plan(Lies, plan).invariant == "linearizable"
 
 
 def test_no_command_arrives_while_main_waits_for_the_disk():
@@ -143,8 +145,8 @@ def test_no_command_arrives_while_main_waits_for_the_disk():
         def serve(self, command):
             return self.registers.perform(command)
 
-    outcome = lab.play(Loads, lab.Plan(members=1, network="slow", fault_phase=1000))
-    assert (outcome.verdict, outcome.exceptions) == ("held", {})
+    outcome = lab.run_plan(Loads, lab.Plan(members=1, network="slow", fault_phase=1000))
+    assert (outcome.verdict, outcome.exceptions) == ("passed", {})
 
 
 @pytest.mark.parametrize("kind", [threading.Lock, threading.RLock, threading.Condition])
@@ -160,8 +162,8 @@ def test_a_lock_of_the_adapters_class_is_simulated(kind):
                 self.is_busy = False
                 return self.registers.perform(command)
 
-    outcome = lab.play(Locks, lab.Plan(members=1, fault_phase=1000))
-    assert (outcome.verdict, outcome.exceptions) == ("held", {})
+    outcome = lab.run_plan(Locks, lab.Plan(members=1, fault_phase=1000))
+    assert (outcome.verdict, outcome.exceptions) == ("passed", {})
 
 
 PRIMARY = """
@@ -203,10 +205,12 @@ if __name__ == "__main__":
         ),
     ],
 )
-def test_any_node_of_maelstrom_may_answer_and_answers_are_checked(tmp_path, start, ops, invariant):
+def test_any_node_of_maelstrom_may_answer_and_responses_are_checked(
+    tmp_path, start, ops, invariant
+):
     (tmp_path / "primary.py").write_text(start + PRIMARY)
     plan = lab.Plan(clients=4, fault_phase=300, ops=ops, retry=False, pinned=True)
-    outcome = lab.play(lab.maelstrom(tmp_path / "primary.py"), plan)
+    outcome = lab.run_plan(lab.maelstrom(tmp_path / "primary.py"), plan)
     assert outcome.invariant == invariant
     assert invariant or outcome.counters["answers"] == outcome.counters["operations"]
 
@@ -215,17 +219,17 @@ def test_any_node_of_maelstrom_may_answer_and_answers_are_checked(tmp_path, star
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
-        ("primary.py --members 1 --seeds 2 --ops read,write", 0, '"held"'),
+        ("primary.py --members 1 --seeds 2 --ops read,write", 0, '"passed"'),
         ("primary.py --members 1 --cpu 1ns", 3, '"undecided"'),
         ("primary.py --ops read,append", 2, "neither append"),
         ("primary.py --crash kil", 2, "'kill'"),
-        ("primary.py --seeds many", 2, "a range"),
-        ("primary.py --seeds 5..2", 2, "must not be above the last"),
+        ("primary.py --seeds many", 2, "expected N or A..B"),
+        ("primary.py --seeds 5..2", 2, "expected at least one seed"),
         ("primary.py --members 1 --seeds 2", 1, "seed 0, run 1"),
-        ("missing.py:Member", 2, "no Python file"),
+        ("missing.py:Member", 2, "not a Python file"),
     ],
 )
-def test_the_command_tells_its_result_by_the_exit_code(
+def test_the_command_reports_its_result_by_the_exit_code(
     words, code, text, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.chdir(tmp_path)
@@ -281,7 +285,7 @@ def test_a_replaced_class_does_not_break_checks_of_its_abstract_base():
     class SimulatedFile(io.RawIOBase):
         pass
 
-    switch = _class_switch("io:FileIO", io.FileIO, SimulatedFile)
+    switch = _build_dispatching_class("io:FileIO", io.FileIO, SimulatedFile)
     assert issubclass(io.FileIO, switch)
     assert not issubclass(type("Unrelated", (), {}), io.IOBase)
 
@@ -291,7 +295,7 @@ def test_a_replaced_class_does_not_break_checks_of_its_abstract_base():
     [
         ({"text": "no quorum"}, '"no quorum"} (without a definite error code'),
         ({"code": 11}, '"code": 11}'),
-        ({"in_reply_to": -1}, "in_reply_to names no request"),
+        ({"in_reply_to": -1}, "in_reply_to matches no request"),
     ],
 )
 def test_a_lack_of_progress_quotes_the_last_error_response(tmp_path, fields, expected):
@@ -302,9 +306,9 @@ for request in map(json.loads, sys.stdin):
     body = dict(type=kind, in_reply_to=request["body"]["msg_id"]) | {fields}
     print(json.dumps(dict(src="n1", dest=request["src"], body=body)), flush=True)
 """)
-    message = lab.play(lab.maelstrom(tmp_path / "errors.py"), lab.Plan(members=1)).message
+    message = lab.run_plan(lab.maelstrom(tmp_path / "errors.py"), lab.Plan(members=1)).message
     assert expected in message
-    assert "isn't answered" not in message
+    assert "has no response" not in message
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -321,4 +325,4 @@ def test_a_lack_of_progress_quotes_the_last_exception_or_refusal(is_async, error
         async def serve(self, command):
             raise error
 
-    assert expected in lab.play(FailsInTask if is_async else Fails, lab.Plan(members=1)).message
+    assert expected in lab.run_plan(FailsInTask if is_async else Fails, lab.Plan(members=1)).message

@@ -1,4 +1,4 @@
-"""A program reaches nothing real, and leaves nothing behind."""
+"""A program in the lab is isolated from the real system, and leaves no state behind."""
 
 import asyncio
 import contextlib
@@ -75,14 +75,14 @@ def test_the_standard_library_is_as_it_was(end, error):
             await asyncio.to_thread(sleep, 1)
             end()
 
-    lab.play(Quiet, ONE)
+    lab.run_plan(Quiet, ONE)
     with contextlib.ExitStack() as stack:
         # a test run in the background ignores SIGINT
         former = signal.signal(signal.SIGINT, signal.default_int_handler)
         stack.callback(signal.signal, signal.SIGINT, former)
         before = standard_library()
         with pytest.raises(error) if error else contextlib.nullcontext():
-            lab.play(Member, ONE)
+            lab.run_plan(Member, ONE)
         assert standard_library() == before
 
 
@@ -93,7 +93,7 @@ def test_the_standard_library_is_as_it_was(end, error):
         (lambda: os.system("true"), "os.system"),
         (lambda: subprocess.run(["true"], check=True), "a subprocess"),
         (lambda: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).wrap_socket(socket.socket()), "TLS"),
-        (EarlySocket, "made before the run"),
+        (EarlySocket, "defined before the simulation"),
         (lambda: sqlite3.connect("db"), "sqlite3"),
         (lambda: socket.socket(socket.AF_UNIX), "other than TCP or UDP"),
         (lambda: importlib.import_module("kiwisolver"), "add 'kiwisolver' to `extensions`"),
@@ -116,7 +116,7 @@ def test_the_user_can_allow_a_c_extension():
         def main(self):
             importlib.import_module("kiwisolver")
 
-    assert lab.play(Member, ONE).invariant == "progress"
+    assert lab.run_plan(Member, ONE).invariant == "progress"
 
 
 def test_real_files_are_read_but_never_changed(tmp_path):
@@ -189,11 +189,11 @@ def test_a_long_hunt_frees_its_earlier_runs():
             return super().lab_group(world, plan)
 
     for _ in range(50):
-        lab.play(Member, lab.Plan(members=1, fault_phase=0, clients=0))
+        lab.run_plan(Member, lab.Plan(members=1, fault_phase=0, clients=0))
     assert worlds[0]() is None
 
 
-def test_time_and_chance_follow_the_seed():
+def test_time_and_randomness_follow_the_seed():
     def main(adapter):
         chance = random.random(), random.Random().random(), random.SystemRandom().random()
         return (*chance, uuid.uuid4()), (monotonic(), time.time_ns(), str(datetime.now()))
@@ -224,7 +224,7 @@ def test_a_loop_without_any_call_is_a_violation(monkeypatch):
                     pass
 
     monkeypatch.setattr(hangs, "STEP_SECONDS", 0.3)
-    assert lab.play(Loops, ONE).invariant == "every step returns"
+    assert lab.run_plan(Loops, ONE).invariant == "every step returns"
 
 
 def test_waiting_for_a_real_lock_is_a_violation_with_its_line(monkeypatch):
@@ -236,7 +236,7 @@ def test_waiting_for_a_real_lock_is_a_violation_with_its_line(monkeypatch):
                 lock.acquire(timeout=60)
 
     monkeypatch.setattr(hangs, "STEP_SECONDS", 1.0)
-    assert "slept for over 1 s (test_seam.py, line" in lab.play(Waits, ONE).message
+    assert "slept for over 1 s (test_seam.py, line" in lab.run_plan(Waits, ONE).message
 
 
 def test_a_flood_of_messages_is_a_violation():
@@ -245,7 +245,7 @@ def test_a_flood_of_messages_is_a_violation():
             while True:
                 socket.socket(type=socket.SOCK_DGRAM).sendto(b"", ("m2", 1))
 
-    assert lab.play(Floods, lab.Plan()).invariant == "no endless loop"
+    assert lab.run_plan(Floods, lab.Plan()).invariant == "no endless loop"
 
 
 def test_other_real_threads_keep_the_real_standard_library(tmp_path):

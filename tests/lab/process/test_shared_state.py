@@ -1,4 +1,4 @@
-"""State that outlives a crash only in the lab never makes a program hold."""
+"""State that survives a crash only in the lab never makes a program pass."""
 
 import importlib
 import logging
@@ -62,7 +62,7 @@ def test_a_store_in_the_adapters_module_is_undecided(adapter, name):
     report = lab.hunt(adapter, **KILLS)
     assert not report.held
     assert f"`{name}`" in report.why_undecided
-    assert lab.play(adapter, RESTART).verdict == "unchecked"
+    assert lab.run_plan(adapter, RESTART).verdict == "unchecked"
     assert lab.hunt(adapter, **KILLS, ignore="members share no state").held
 
 
@@ -92,7 +92,7 @@ def test_shared_state_is_noticed_even_if_the_run_ends_as_it_began():
             return self.own
 
     plan = lab.Plan(members=1, faults=RESTART.faults, clients=0)
-    assert "`state`" in lab.play(Tidies, plan).message
+    assert "`state`" in lab.run_plan(Tidies, plan).message
 
 
 def test_constants_loggers_and_lists_that_only_grow_are_no_shared_state():
@@ -112,7 +112,7 @@ def test_constants_loggers_and_lists_that_only_grow_are_no_shared_state():
                 Path("new").rename(path)
             return path.read_text() if path.exists() else None
 
-    assert lab.play(Durable, RESTART).verdict == "held"
+    assert lab.run_plan(Durable, RESTART).verdict == "passed"
     assert seen
 
 

@@ -1,5 +1,4 @@
-"""Recorded and simulated swarms side by side: equal ones are found equal, planted differences are
-each caught."""
+"""Comparison of recorded and simulated swarms: equal runs match, planted differences don't."""
 
 import gzip
 import json
@@ -9,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from simswarm.live.compare.facts import Name, facts
+from simswarm.live.compare.evaluation import Comparison, compare
+from simswarm.live.compare.facts import Name, extract_facts
 from simswarm.live.compare.history import History
-from simswarm.live.compare.judging import Comparison, compare
-from simswarm.live.compare.phases import shared_steps, split_into_phases
+from simswarm.live.compare.phases import find_shared_steps, split_into_phases
 from simswarm.live.compare.steps import Step
-from simswarm.live.validate.runs import simulate_here
+from simswarm.live.validate.runs import simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from tools.recordings import read_recording
 
@@ -29,7 +28,9 @@ Records = list[dict[str, Any]]
 
 def played(seeds: range = SEEDS, **settings: Any) -> list[History]:
     named = {path.replace("__", "."): value for path, value in settings.items()}
-    samples = simulate_here(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
+    samples = simulate_in_process(
+        format_locked_scenario(load_scenario(SCENARIO, named, runnable=True)), seeds
+    )
     return [sample.history for sample in samples]
 
 
@@ -74,61 +75,63 @@ def test_names_of_nodes_slots_and_images_do_not_matter(
 
 
 def tasks(records: Records, name: str) -> Records:
-    return [one for one in records if one["kind"] == "task" and one["task"].endswith(name)]
+    return [
+        record for record in records if record["kind"] == "task" and record["task"].endswith(name)
+    ]
 
 
 def never_replaced(records: Records) -> Records:
-    replacements = [one["task"] for one in tasks(records, "#2") if one["service"] == "web"]
-    return [one for one in records if one.get("task") not in replacements]
+    replacements = [task["task"] for task in tasks(records, "#2") if task["service"] == "web"]
+    return [record for record in records if record.get("task") not in replacements]
 
 
 def ends_well(records: Records) -> None:
-    for one in records:
-        if one.get("state") == "failed":
-            one.update(state="complete", err="", exit=0)
+    for record in records:
+        if record.get("state") == "failed":
+            record.update(state="complete", err="", exit=0)
 
 
 def told_otherwise(records: Records) -> None:
-    for one in records:
-        if one.get("state") == "failed":
-            one["err"] = "task: it went wrong"
+    for record in records:
+        if record.get("state") == "failed":
+            record["err"] = "task: it went wrong"
 
 
 def replaced_too_early(records: Records) -> None:
-    for one in tasks(records, "#2"):
-        if one["service"] == "web":
-            one["created"] -= 6
+    for task in tasks(records, "#2"):
+        if task["service"] == "web":
+            task["created"] -= 6
 
 
 def started_without_delay(records: Records) -> None:
-    for one in tasks(records, "#2"):
-        one["desired"] = "running"
+    for task in tasks(records, "#2"):
+        task["desired"] = "running"
 
 
 def delayed_too_long(records: Records) -> None:
-    for one in tasks(records, "#2"):
-        if one["service"] == "web" and one["desired"] == "running":
-            one["t"] += 2
-            one["ts"] += 2
+    for task in tasks(records, "#2"):
+        if task["service"] == "web" and task["desired"] == "running":
+            task["t"] += 2
+            task["ts"] += 2
 
 
 def came_back_to_its_node(records: Records) -> None:
-    for one in tasks(records, "#2"):
-        one["node"] = "node-5"
+    for task in tasks(records, "#2"):
+        task["node"] = "node-5"
 
 
 def noticed_at_once(records: Records) -> None:
-    for one in records:
-        if one["kind"] == "node" and one["status"] == "down":
-            one["t"] -= 8
+    for record in records:
+        if record["kind"] == "node" and record["status"] == "down":
+            record["t"] -= 8
 
 
 def never_noticed(records: Records) -> Records:
-    return [one for one in records if not (one["kind"] == "node" and one["t"] > 5)]
+    return [record for record in records if not (record["kind"] == "node" and record["t"] > 5)]
 
 
 def one_more_task(records: Records) -> None:
-    more = [dict(one, task="web.7#1", slot=7) for one in tasks(records, "web.1#1")]
+    more = [dict(task, task="web.7#1", slot=7) for task in tasks(records, "web.1#1")]
     records += more
 
 
@@ -159,7 +162,9 @@ def test_planted_difference_in_a_recording_is_caught(
 
 @pytest.mark.slow
 def test_step_that_only_one_side_has_is_reported(simulated: list[History], tmp_path: Path) -> None:
-    path = rewritten(tmp_path, lambda records: [one for one in records if one["kind"] != "fault"])
+    path = rewritten(
+        tmp_path, lambda records: [record for record in records if record["kind"] != "fault"]
+    )
     found = compare(read_recording(path), simulated)
     assert "'crash' of a worker was simulated, not recorded" in found.steps
     assert not found.same
@@ -188,13 +193,13 @@ def test_leader_of_a_forced_cluster_belongs_to_that_command_however_slow(took: f
     force = Step(30.0, "init", "m2", "swarm init --force-new-cluster", on_node=True, took=took)
     leaders, managers = ((0.0, "m1"), (30.1, "m2")), frozenset({"m1", "m2"})
     history = History("run", (crash, force), (), (), (), leaders, managers, end=60.0)
-    _, phases = split_into_phases(shared_steps([history], []), history)
+    _, phases = split_into_phases(find_shared_steps([history], []), history)
     elected = Name("swarm", "leaders elected", "count")
-    assert [facts(history, phase, phase.end)[elected] for phase in phases] == [0, 1]
+    assert [extract_facts(history, phase, phase.end)[elected] for phase in phases] == [0, 1]
 
 
 def test_file_that_is_no_recording_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "no.jsonl"
     path.write_text('{"kind": "task"}\n')
-    with pytest.raises(ScenarioError, match="no record of a swarm"):
+    with pytest.raises(ScenarioError, match="not a valid record"):
         read_recording(path)

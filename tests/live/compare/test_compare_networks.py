@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.live.compare.judging import ENOUGH, compare
-from simswarm.live.compare.network_facts import network_facts, wrong_names
+from simswarm.live.compare.evaluation import MIN_SEEDS, compare
+from simswarm.live.compare.network_facts import count_wrong_dns_records, extract_network_facts
 from simswarm.live.compare.phases import Phase
-from simswarm.live.validate.runs import simulate_here
+from simswarm.live.validate.runs import simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from tools.fidelity import summary
 from tools.recordings import read_recording
 
@@ -25,8 +25,9 @@ SCALE_UP, SCALE_DOWN = 19.6, 28.3
 
 
 def simulate(seeds, settings=None):
-    samples = simulate_here(
-        lock(load_scenario(SCENARIO, settings, runnable=True)), range(1, seeds + 1)
+    samples = simulate_in_process(
+        format_locked_scenario(load_scenario(SCENARIO, settings, runnable=True)),
+        range(1, seeds + 1),
     )
     return [sample.history for sample in samples]
 
@@ -38,8 +39,8 @@ def simulated():
     In a new swarm such a hole outlasts the scenario, and would hide a planted one.
     """
     runs = simulate(25, {"traffic.0.rate": "10/s"})
-    whole = [run for run in runs if not wrong_names(run, 4)]
-    assert len(whole) >= ENOUGH
+    whole = [run for run in runs if not count_wrong_dns_records(run, 4)]
+    assert len(whole) >= MIN_SEEDS
     return whole
 
 
@@ -116,7 +117,7 @@ def test_times_of_too_few_seeds_are_not_blamed_on_the_machine():
     found = compare(runs, runs)
     kinds = [row.name.kind for row in found.rows]
     assert f"{kinds.count('work')} depend on the machine" in summary(found)
-    assert summary(found).endswith(f"{kinds.count('timer')} not judged (times need 20 seeds)")
+    assert summary(found).endswith(f"{kinds.count('timer')} not evaluated (times need 20 seeds)")
 
 
 def test_a_scenario_without_gossip_and_requests_is_not_the_same():
@@ -143,7 +144,7 @@ def test_failed_requests_are_counted_as_in_the_summary_of_the_recording():
 )
 def test_changes_after_a_fault_are_timed_from_it(fault, verb):
     (run,) = simulate(1, {"events.4": {"at": "21s", **fault}, "until": "35s"})
-    facts = network_facts(run, Phase("", 21, 21, 35), 35)
+    facts = extract_network_facts(run, Phase("", 21, 21, 35), 35)
     found = {name.what: value for name, value in facts.items() if name.subject != "client"}
     assert 5 < found[f"name vanishes on other hosts after '{verb}', median"] < 12
     assert 5 < found[f"gossip drops a node after '{verb}', median"] < 12
@@ -156,7 +157,7 @@ HEAL, CRASH = 101.381, 126.585
 
 def test_names_that_return_after_a_false_accusation_are_timed_from_the_fault():
     (run,) = read_recording(RECORDINGS / "names-worker-faults.jsonl.gz")
-    facts = network_facts(run, Phase("", HEAL, HEAL, CRASH), CRASH)
+    facts = extract_network_facts(run, Phase("", HEAL, HEAL, CRASH), CRASH)
     assert {name.what for name in facts if "appears" in name.what and "median" in name.what} == {
         "name appears on other hosts after 'reconnect', median"
     }

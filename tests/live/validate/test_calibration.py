@@ -8,13 +8,13 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.live.validate.calibration import calibrate, calibrated_text
-from simswarm.live.validate.runs import simulate_here
+from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
+from simswarm.live.validate.runs import simulate_in_process
 from simswarm.live.validate.spans import measure_spans
-from simswarm.live.validate.validation import judge, simulated_scenario
-from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, distribution
-from simswarm.scenario.loading.load import load_scenario, read, require_valid
-from simswarm.scenario.loading.write import lock
+from simswarm.live.validate.validation import build_simulated_scenario, evaluate
+from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, parse_distribution
+from simswarm.scenario.loading.load import load_scenario, read_scenario, require_valid
+from simswarm.scenario.loading.write import format_locked_scenario
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, posing, saved
 
 UPDATE = f"""\
@@ -40,11 +40,13 @@ SLOW["cluster.node.boot"] = "8s"
 
 def measured(path: Path, settings: dict[str, Any], **live: Any) -> dict[str, Any]:
     real = saved(posing(settings=settings, text=UPDATE, **live), path / "a.swrun")
-    return {one.path: one.after for one in calibrate(load_scenario(UPDATE), [real]).changes}
+    return {
+        change.path: change.after for change in calibrate(load_scenario(UPDATE), [real]).changes
+    }
 
 
 def limits(value: Any) -> tuple[int, int]:
-    match distribution(value):
+    match parse_distribution(value):
         case Fixed(span):
             return span, span
         case Uniform(low, high) | Quantiles(low, high):
@@ -69,8 +71,8 @@ def test_stops_that_need_sigkill_are_no_stop_time(tmp_path):
     assert f"{OF_IMAGE}.stop" not in found
 
 
-def test_the_times_that_a_stand_in_has_acted_out_are_not_measured(tmp_path):
-    keys = {path.rpartition(".")[2] for path in measured(tmp_path, SLOW, stand_ins=[IMAGE])}
+def test_times_that_a_stub_image_emulated_are_not_measured(tmp_path):
+    keys = {path.rpartition(".")[2] for path in measured(tmp_path, SLOW, stub_images=[IMAGE])}
     assert keys == {"pull", "create", "start", "boot"}
 
 
@@ -79,7 +81,7 @@ def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
     changes = calibrate(
         load_scenario(text), [saved(posing(text=text), tmp_path / "a.swrun")]
     ).changes
-    assert {one.path.partition("[")[0] for one in changes} == {"images"}
+    assert {change.path.partition("[")[0] for change in changes} == {"images"}
 
 
 def test_a_lost_run_gives_nothing(tmp_path):
@@ -95,14 +97,14 @@ def test_a_wait_behind_a_fault_is_no_time_of_a_container():
         {"t": 9.5, **task, "kind": "engine.container", "action": "create"},
         {"t": 10.0, **task, "kind": "engine.container", "action": "start"},
     ]
-    assert [(one.quantity, one.seconds) for one in measure_spans(records)] == [("start", 0.5)]
+    assert [(span.quantity, span.seconds) for span in measure_spans(records)] == [("start", 0.5)]
 
 
 def test_round_trips_become_the_latency_and_loss_of_one_way(tmp_path):
     real = saved(posing(text=UPDATE), tmp_path / "a.swrun")
     real = replace(real, round_trips=(0.002,) * 80 + (0.01,), lost_trips=19)
     scenario = load_scenario(UPDATE, {"cluster.network": "wan"})
-    text = calibrated_text(scenario, calibrate(scenario, [real]).changes, "")
+    text = format_calibrated_scenario(scenario, calibrate(scenario, [real]).changes, "")
     network = load_scenario(text).cluster.network
     assert (network.latency, network.loss) == (Quantiles(1_000_000, 5_000_000), 100_000)
 
@@ -112,10 +114,17 @@ def test_calibration_improves_the_score_of_a_run_that_it_has_not_seen(tmp_path):
     scenario = load_scenario(UPDATE)
     fitted = saved(posing(settings=SLOW, text=UPDATE), tmp_path / "a.swrun")
     other = [saved(posing(settings=SLOW, text=UPDATE, seed=2000), tmp_path / "b.swrun")]
-    better = load_scenario(calibrated_text(scenario, calibrate(scenario, [fitted]).changes, ""))
+    better = load_scenario(
+        format_calibrated_scenario(scenario, calibrate(scenario, [fitted]).changes, "")
+    )
     before, after = (
-        judge(one, simulate_here(lock(one), range(1, 21)), other).to_json()
-        for one in (simulated_scenario(scenario, other), simulated_scenario(better, other))
+        evaluate(
+            one, simulate_in_process(format_locked_scenario(one), range(1, 21)), other
+        ).to_json()
+        for one in (
+            build_simulated_scenario(scenario, other),
+            build_simulated_scenario(better, other),
+        )
     )
     assert (before["predicted"], after["predicted"]) == (False, True)
     assert after["score"]["all"]["inside"] > before["score"]["all"]["inside"]
@@ -131,7 +140,7 @@ def test_the_copy_runs_elsewhere_and_holds_no_secret(tmp_path, monkeypatch, caps
     )
     Path("a.yaml").write_text("simswarm: 1\nstack: ./stack.yml\nenv: {DB_PASSWORD: hunter2}\n")
     real = posing(text="a.yaml")
-    real.scenario = require_valid(*read("a.yaml", {}, keep_secrets=True)).scenario
+    real.scenario = require_valid(*read_scenario("a.yaml", {}, keep_secrets=True)).scenario
     real.save("a.swrun")
     options = ["--bundle", "a.swrun", "--columns", "live", "--calibrate", "far/away.yaml"]
     assert run(["validate", "a.yaml", *options]) == 3  # There is no expectation to predict.

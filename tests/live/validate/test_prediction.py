@@ -1,4 +1,4 @@
-"""The rules by which one expectation is predicted, missed or not judged."""
+"""The rules that classify an expectation as predicted, missed or not evaluated."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -7,9 +7,9 @@ import pytest
 
 from simswarm.live.compare.history import History
 from simswarm.live.compare.tolerances import EXACT, LATENCY, TIMER, WORK, Tolerance
-from simswarm.live.validate.prediction import Prediction, measure_of, predictions
+from simswarm.live.validate.prediction import Prediction, build_measure, evaluate_predictions
 from simswarm.live.validate.runs import Outcome, RealColumn, RealRun, Sample
-from simswarm.live.validate.validation import judge
+from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
 
 HEAD = "simswarm: 1\nstack: {services: {web: {image: 'x:1', ports: ['80:80']}}}\n"
@@ -29,7 +29,7 @@ def real(outcome: Outcome, column: RealColumn = "live", **fields: Any) -> RealRu
 
 
 def judged(*runs: RealRun, seeds: Sequence[Outcome] = SEEDS) -> Prediction:
-    (found,) = predictions(SCENARIO, [sample(one) for one in seeds], runs, {})
+    (found,) = evaluate_predictions(SCENARIO, [sample(seed) for seed in seeds], runs, {})
     return found
 
 
@@ -43,7 +43,7 @@ def test_a_time_is_predicted_up_to_the_stated_tolerance(seconds, predicted):
 def test_another_verdict_is_a_miss_even_within_the_tolerance():
     found = judged(real(Outcome("fail", 21.0)))
     assert found.predicted is False
-    assert found.reason == "live: it failed, which it does with no seed"
+    assert found.reason == "live: the real run failed, unlike every simulated run"
 
 
 def test_one_missed_run_among_predicted_ones_is_a_miss():
@@ -72,12 +72,12 @@ def test_a_miss_is_no_evidence_after_a_fault_of_the_machine():
     assert judged(real(late, faults=((50.0, "stalled"),))).predicted is False
 
 
-def test_a_fault_of_the_machine_does_not_excuse_a_run_that_was_too_fast():
+def test_a_fault_of_the_machine_does_not_exempt_a_run_that_was_too_fast():
     early = Outcome("pass", 5.0, at=25.0)
     assert judged(real(early, faults=((3.0, "stalled"),))).predicted is False
 
 
-def test_an_excused_miss_keeps_other_expectations_from_deciding_the_scenario():
+def test_an_exempt_miss_keeps_other_expectations_from_deciding_the_scenario():
     scenario = load_scenario(
         HEAD + "expect: [{name: x, leader_elected: 25s}, {name: y, converged: 25s}]"
     )
@@ -89,9 +89,9 @@ def test_an_excused_miss_keeps_other_expectations_from_deciding_the_scenario():
         faults = ((3.0, "stalled"),)
         return RealRun("live", "", both(Outcome("pass", seconds)), {"live": {}}, faults=faults)
 
-    samples = [both(one) for one in SEEDS]
-    assert judge(scenario, samples, [stalled(24.0)]).predicted is None
-    assert judge(scenario, samples, [stalled(24.0), stalled(15.0)]).predicted is True
+    samples = [both(seed) for seed in SEEDS]
+    assert evaluate(scenario, samples, [stalled(24.0)]).predicted is None
+    assert evaluate(scenario, samples, [stalled(24.0), stalled(15.0)]).predicted is True
 
 
 def test_a_miss_needs_enough_seeds():
@@ -104,9 +104,9 @@ def test_nothing_is_predicted_without_a_decided_seed_or_without_a_real_run():
 
 
 def test_a_column_that_did_not_start_leaves_the_expectation_open():
-    samples, runs = [sample(one) for one in SEEDS], [real(Outcome("pass", 15.0))]
-    assert judge(SCENARIO, samples, runs).predicted is True
-    assert judge(SCENARIO, samples, runs, {"docker": "no swarm"}).predicted is None
+    samples, runs = [sample(seed) for seed in SEEDS], [real(Outcome("pass", 15.0))]
+    assert evaluate(SCENARIO, samples, runs).predicted is True
+    assert evaluate(SCENARIO, samples, runs, {"docker": "no swarm"}).predicted is None
 
 
 def test_a_rare_verdict_is_predicted_once_but_not_in_every_run():
@@ -134,7 +134,7 @@ def test_a_pass_without_an_election_is_a_miss_if_every_seed_has_one():
 def test_an_invariant_that_only_a_real_run_breaks_is_a_miss():
     hit = Outcome("pass", 15.0)
     run = RealRun("live", "", sample(hit, leaders="two in term 3"), {"live": {}})
-    found = judge(SCENARIO, [sample(one) for one in SEEDS], [run])
+    found = evaluate(SCENARIO, [sample(seed) for seed in SEEDS], [run])
     assert (found.expectations[0].predicted, found.predicted) == (True, False)
     assert "two in term 3" in found.differences[0].text
 
@@ -142,7 +142,7 @@ def test_an_invariant_that_only_a_real_run_breaks_is_a_miss():
 def test_a_stack_that_only_a_real_swarm_refuses_is_a_miss():
     outcomes = {"x": Outcome("pass", 15.0), "deployed": Outcome("fail", None, "refused")}
     run = RealRun("docker", "", Sample(outcomes, {}, NOTHING, ()), {"live": {}})
-    found = predictions(SCENARIO, [sample(one) for one in SEEDS], [run], {})
+    found = evaluate_predictions(SCENARIO, [sample(seed) for seed in SEEDS], [run], {})
     assert [(one.name, one.predicted) for one in found] == [("x", True), ("deployed", False)]
 
 
@@ -161,4 +161,4 @@ def test_a_stack_that_only_a_real_swarm_refuses_is_a_miss():
 )
 def test_each_kind_of_value_has_its_unit_and_tolerance(expectation, unit, tolerance):
     scenario = load_scenario(f"{HEAD}traffic: [{{to: web, rate: 20/s}}]\nexpect: [{expectation}]")
-    assert measure_of(scenario.expect[0].check, scenario, 50.0) == (unit, tolerance)
+    assert build_measure(scenario.expect[0].check, scenario, 50.0) == (unit, tolerance)

@@ -1,4 +1,4 @@
-"""`validate` on runs that pose as real ones: it says yes, and it can say no."""
+"""`validate` confirms or rejects predictions, tested with simulated runs that pose as real ones."""
 
 import json
 import shlex
@@ -17,13 +17,13 @@ from simswarm.live.validate import calibration
 from simswarm.live.validate.runs import (
     RealRun,
     read_real_run,
-    simulate_here,
+    simulate_in_process,
 )
-from simswarm.live.validate.validation import Validation, judge, simulated_scenario
+from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import Unavailable
 from tests.cli.test_edited_bundles import edit_bundle
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
@@ -40,8 +40,10 @@ FEW = ("--seeds", "1..3", "-j", "1")
 
 
 def validated(runs: list[RealRun], text: str = SCENARIO, **planted: Any) -> Validation:
-    scenario = simulated_scenario(load_scenario(text, planted), runs)
-    return judge(scenario, simulate_here(lock(scenario), range(1, 21)), runs)
+    scenario = build_simulated_scenario(load_scenario(text, planted), runs)
+    return evaluate(
+        scenario, simulate_in_process(format_locked_scenario(scenario), range(1, 21)), runs
+    )
 
 
 @pytest.fixture
@@ -56,11 +58,11 @@ def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Replace the real runs, and list the names of their state folders."""
     names: list[str] = []
 
-    def play_live(scenario, folder, options, say, progress):
+    def run_live(scenario, folder, options, say, progress):
         names.append(folder.name)
         return posing(options.kind)
 
-    monkeypatch.setattr(session, "play_live", play_live)
+    monkeypatch.setattr(session, "run_live", run_live)
     monkeypatch.setattr(command, "check_before_run", lambda file, *_: (load_scenario(file), []))
     return names
 
@@ -74,17 +76,17 @@ def test_the_simulation_gets_the_conditions_of_the_real_run(here):
     real = saved(posing(engine_version="26.1.5+dfsg1"), here / "a.swrun")
     written: dict[str, Any] = {"images": {"gone:1": {"pull": "missing"}}}
     written |= {"events": [{"id": "crash", "at": "1s", "image": {IMAGE: {"pull": "9s"}}}]}
-    scenario = simulated_scenario(load_scenario(SCENARIO, written), [real])
+    scenario = build_simulated_scenario(load_scenario(SCENARIO, written), [real])
     assert (scenario.cluster.gossip, scenario.cluster.engine) == (True, "26.1.5+dfsg1")
     assert (scenario.image(IMAGE).pull, scenario.image("gone:1").pull) == (Fixed(0), "missing")
-    assert "pull: 9s" not in lock(scenario)
+    assert "pull: 9s" not in format_locked_scenario(scenario)
 
 
 def test_all_seeds_have_the_random_faults_of_the_real_run(here):
     text = SCENARIO + "nemesis: {between: 5s..9s, every: 1s, for: 1s, pick: pause}\n"
     real = posing(text=text)
-    scenario = simulated_scenario(load_scenario(text), [saved(real, here / "a.swrun")])
-    drawn = [one.model_dump(exclude_none=True) for one in scenario.drawn_events]
+    scenario = build_simulated_scenario(load_scenario(text), [saved(real, here / "a.swrun")])
+    drawn = [event.model_dump(exclude_none=True) for event in scenario.drawn_events]
     assert drawn == real.result["nemesis"]["events"] != []
 
 
@@ -93,7 +95,7 @@ def test_a_wrong_heartbeat_is_not_predicted(here):
     runs = [saved(posing(), here / "a.swrun")]
     assert validated(runs).predicted is True
     found = validated(runs, **{"cluster.dispatcher_heartbeat": "4s"})
-    assert [one.predicted for one in found.expectations] == [False, False, True]
+    assert [expectation.predicted for expectation in found.expectations] == [False, False, True]
     assert "dispatcher_heartbeat" in found.reasons[0]
 
 
@@ -118,8 +120,8 @@ def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, t
 @pytest.mark.parametrize(
     ("heartbeat", "faults", "doubt"),
     [
-        ("500ms", ((24.0, "a stall"),), "the machine disturbed the run"),
-        ("1m", (), "no seed had this wait"),
+        ("500ms", ((24.0, "a stall"),), "a machine fault affected the run"),
+        ("1m", (), "this delay occurred in no simulated run"),
     ],
     ids=["disturbed", "never simulated"],
 )
@@ -133,10 +135,12 @@ def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(here, heartbeat, fau
 @pytest.mark.slow
 def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
     slow = posing("docker", {f"{OF_IMAGE}.start": "8s"})
-    slow.result["warnings"] += ["Docker's Raft keeps its own 'tick'", "something else"]
+    slow.result["warnings"] += ["Docker's swarm ignores the Raft setting 'tick'", "something else"]
     found = validated([saved(posing(), here / "a.swrun"), saved(slow, here / "b.swrun")])
-    assert [one.predicted for one in found.expectations] == [True, False, True]
-    assert found.reasons[0].endswith("as it is written: Docker's Raft keeps its own 'tick'")
+    assert [expectation.predicted for expectation in found.expectations] == [True, False, True]
+    assert found.reasons[0].endswith(
+        "as it is written: Docker's swarm ignores the Raft setting 'tick'"
+    )
     assert found.reasons[1].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
     assert "simswarm's model of Swarm differs" in found.reasons[-1]
 
@@ -149,7 +153,7 @@ def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
 
 
 @pytest.mark.slow
-def test_the_command_answers_with_three_columns(played, capsys):
+def test_the_command_prints_three_columns(played, capsys):
     found = answer(capsys, 0, "--runs", "2", "--calibrate", "measured.yaml")
     assert len(set(played)) == 4
     assert [len(found["bundles"][column]) for column in ("live", "docker")] == [2, 2]
@@ -161,7 +165,7 @@ def test_the_command_answers_with_three_columns(played, capsys):
         == 0
     )
     assert found["calibration"]["out"] == "measured.yaml"
-    assert "with the times of 4 real runs" in Path("measured.yaml").read_text()
+    assert "with the times measured in 4 real runs" in Path("measured.yaml").read_text()
 
 
 @pytest.mark.slow
@@ -176,22 +180,22 @@ def test_a_refused_column_is_left_out(played, capsys, monkeypatch):
     assert run(["validate", "crash.yaml", "--columns", "simulated,docker"]) == 6
 
 
-def test_it_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
+def test_validation_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
     def refuse(*arguments, progress):
         raise Unavailable("no engine")
 
-    monkeypatch.setattr(session, "play_live", refuse)
+    monkeypatch.setattr(session, "run_live", refuse)
     assert run(["validate", "crash.yaml"]) == 6
     assert "refused: no engine" in capsys.readouterr().err
 
 
 def test_ctrl_c_reports_the_finished_runs_and_no_verdict(played, capsys, monkeypatch):
-    def play_live(scenario, folder, options, say, progress):
+    def run_live(scenario, folder, options, say, progress):
         if options.kind == "docker":
             raise KeyboardInterrupt
         return posing()
 
-    monkeypatch.setattr(session, "play_live", play_live)
+    monkeypatch.setattr(session, "run_live", run_live)
     found = answer(capsys, 130)
     assert (found["predicted"], found["expectations"][0]["live"]["verdict"]) == (None, "pass")
 
@@ -225,7 +229,7 @@ def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one(here):
 
 @pytest.fixture(scope="module")
 def real_bundle(tmp_path_factory) -> Bundle:
-    return Bundle(posing(stand_ins=[IMAGE]).save(tmp_path_factory.mktemp("real") / "real.swrun"))
+    return Bundle(posing(stub_images=[IMAGE]).save(tmp_path_factory.mktemp("real") / "real.swrun"))
 
 
 @pytest.mark.parametrize(

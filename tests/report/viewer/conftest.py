@@ -1,4 +1,4 @@
-"""Runs that several tests of pages read."""
+"""Fixtures with runs that several tests of the viewer share."""
 
 from __future__ import annotations
 

@@ -15,16 +15,16 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
 import simswarm
-from simswarm.analysis.audit.page import audit_page
+from simswarm.analysis.audit.page import render_audit_page
 from simswarm.report.viewer import (
     Heading,
     NodeState,
     Page,
-    Sent,
+    SentMessage,
     Step,
-    protocol_page,
-    raft_page,
-    swarm_page,
+    build_protocol_page,
+    build_raft_page,
+    build_swarm_page,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.analysis.audit.audited import InProcess, audited
@@ -135,11 +135,13 @@ def serious_findings(tab):
     ]
 
 
-def test_a_link_shows_belief_beside_truth_whatever_was_shown_before(visit, outage):
+def test_a_link_shows_the_managers_view_beside_the_real_state_whatever_was_shown_before(
+    visit, outage
+):
     tab = visit(outage.view(), "#t=25")
     assert re.search(r"no power\s+managers think: ready", tab.inner_text(".node.off"))
     assert tab.locator(".node.off .gone").count() == 1
-    assert "Nobody leads. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
+    assert "No leader. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
     assert "no suitable node" in tab.inner_text(".queue")
     assert "believed to run, but gone" in tab.inner_text("footer")
     text = tab.inner_text("body")
@@ -180,7 +182,7 @@ def test_the_keyboard_moves_through_a_run(visit, outage):
     assert {"LI", "SECTION", "INPUT", "BUTTON"} <= reached
 
 
-def test_two_runs_open_where_they_part(visit, outage, later_outage):
+def test_two_runs_open_at_their_first_difference(visit, outage, later_outage):
     tab = visit(outage.view(later_outage))
     assert ["no power" in text for text in tab.locator(".run").all_inner_texts()] == [True, False]
     assert press(tab, "End", "d") == "#t=20"
@@ -253,7 +255,7 @@ def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(visit, outage, scheme):
     won = round(outage.result["raft"]["leader_changes"][-1]["at"] * SECOND)
-    election = raft_page(outage.recording(), between=(19 * SECOND, won), at=won)
+    election = build_raft_page(outage.recording(), between=(19 * SECOND, won), at=won)
     for page in (outage.view(at="25s"), election):
         tab = visit(page)
         tab.emulate_media(color_scheme=scheme)
@@ -275,11 +277,16 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
         records=[attacked(record) for record in outage.records],
         command=ATTACK,
     )
-    step = Step(0, ATTACK, ATTACK, NodeState(ATTACK), sent=(Sent(1, ATTACK, ATTACK, ATTACK),))
+    step = Step(
+        0, ATTACK, ATTACK, NodeState(ATTACK), sent=(SentMessage(1, ATTACK, ATTACK, ATTACK),)
+    )
     step = replace(step, details=(f"now {ATTACK}",))
     for page, parts in (
-        (swarm_page(run, at=25 * SECOND), ("h1", ".command", ".node", ".queue p", ".story")),
-        (protocol_page(Heading(ATTACK), [ATTACK], [step]), ("h1", "thead", "tbody", ".effects")),
+        (build_swarm_page(run, at=25 * SECOND), ("h1", ".command", ".node", ".queue p", ".story")),
+        (
+            build_protocol_page(Heading(ATTACK), [ATTACK], [step]),
+            ("h1", "thead", "tbody", ".effects"),
+        ),
     ):
         tab = visit(page)
         assert [part for part in parts if ATTACK not in tab.inner_text(part)] == []
@@ -357,11 +364,11 @@ def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
             f"ping {n}",
             NodeState("follower", n // 6),
             n - 1,
-            (Sent(n, nodes[(n + 1) % 3], "ping"),),
+            (SentMessage(n, nodes[(n + 1) % 3], "ping"),),
         )
         for n in range(20_100)
     ]
-    tab = visit(protocol_page(Heading("long", verdict="fail"), nodes, steps))
+    tab = visit(build_protocol_page(Heading("long", verdict="fail"), nodes, steps))
     expect(tab.locator("[aria-selected=true]", has_text="ping 20099")).to_be_in_viewport()
     expect(tab.locator("tbody")).to_contain_text("ping 19998")
     tab.locator(".steps").evaluate("panel => panel.scrollTo(0, 0)")  # draws earlier rows
@@ -374,9 +381,9 @@ def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
 def test_a_finding_of_an_audit_opens_its_run_at_the_fault(visit, tmp_path):
     cluster = {"managers": 1, "workers": 1}
     report = audited(tmp_path, {"app": {"image": "app:1"}}, cluster=cluster)
-    tab = visit(audit_page(report, tmp_path, InProcess()))
+    tab = visit(render_audit_page(report, tmp_path, InProcess()))
     assert tab.locator("iframe").count() == 0
-    tab.get_by_text("the swarm accepts no command").first.click()
+    tab.get_by_text("the swarm cannot accept commands").first.click()
     shown = tab.frame_locator("iframe")
     expect(shown.locator("h1")).to_contain_text("managers")
     assert float(shown.locator("input[type=range]").input_value()) == report.findings[0].at / 1e9

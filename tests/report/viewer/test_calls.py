@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simswarm.report.viewer.calls import call_graph
+from simswarm.report.viewer.calls import build_call_graph
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 
 STACK = """
 simswarm: 1
@@ -27,25 +27,25 @@ traffic: [{{name: customers, to: web, through: proxy, rate: 1/s}}]
 
 def edges(graph) -> dict[str, dict]:
     names = [box["name"] for box in graph["boxes"]]
-    return {f"{names[one['caller']]} > {names[one['callee']]}": one for one in graph["edges"]}
+    return {f"{names[edge['caller']]} > {names[edge['callee']]}": edge for edge in graph["edges"]}
 
 
 def state(seconds: int, word: str, age: float, **fields):
     fields |= {"flow": "customers", "service": "web", "state": word, "age": age}
-    return record_of(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
+    return create_trace_record(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
 
 
 def failure(seconds: int, **fields):
     fields |= {"flow": "customers", "service": "web", "duration": 1}
-    return record_of(seconds * SECOND, "", "request.failed", tuple(fields.items()))
+    return create_trace_record(seconds * SECOND, "", "request.failed", tuple(fields.items()))
 
 
 def test_a_run_without_requests_or_applications_has_no_graph():
-    assert call_graph(load_scenario(STACK), []) is None
+    assert build_call_graph(load_scenario(STACK), []) is None
 
 
 def test_edges_come_from_flows_calls_needs_and_inference():
-    found = edges(call_graph(load_scenario(SHOP), []))
+    found = edges(build_call_graph(load_scenario(SHOP), []))
     assert {name: (one["kind"], one["inferred"]) for name, one in found.items()} == {
         "customers > proxy": ("call", False),
         "proxy > web": ("call", False),
@@ -58,7 +58,7 @@ def test_edges_come_from_flows_calls_needs_and_inference():
 
 
 def test_calls_lead_to_the_right_and_cross_no_box():
-    graph = call_graph(load_scenario(SHOP), [])
+    graph = build_call_graph(load_scenario(SHOP), [])
     columns = {box["name"]: box["place"][0] for box in graph["boxes"]}
     assert columns == {"customers": 0, "proxy": 1, "web": 2, "api": 3, "cache": 3, "db": 4}
     [passed] = edges(graph)["web > db"]["passes"]
@@ -74,7 +74,7 @@ def test_an_edge_is_broken_as_long_as_requests_fail_there():
         failure(29, caller="api", callee="db"),
         state(31, "ok", 1),
     ]
-    graph = call_graph(load_scenario(SHOP), records)
+    graph = build_call_graph(load_scenario(SHOP), records)
     number = list(edges(graph)).index
     assert graph["breaks"] == [
         [[10_000, [number("api > db"), "customers", "db is down"]], [30_000, None]],

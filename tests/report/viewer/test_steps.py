@@ -7,8 +7,15 @@ from collections import Counter
 import pytest
 
 import simswarm
-from simswarm.report.viewer import DOWN, NodeState, Sent, Step, key_steps, state_changes
-from simswarm.report.viewer.raft_trace import raft_steps
+from simswarm.report.viewer import (
+    DOWN,
+    NodeState,
+    SentMessage,
+    Step,
+    describe_state_changes,
+    find_key_steps,
+)
+from simswarm.report.viewer.raft_trace import extract_raft_steps
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import SECOND
@@ -70,7 +77,7 @@ def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, ch
     runner = formed(**{"cluster.raft.snapshot_interval": interval})
     for second in (10, 49, 69, 150):
         runner.advance(second * SECOND)
-        steps = raft_steps(runner.world.trace)
+        steps = extract_raft_steps(runner.world.trace)
         states = {step.node: step.state for step in steps if step.state}
         for name, host in runner.world.hosts.items():
             raft = host.node.manager.replica.consensus.raw.raft
@@ -78,7 +85,7 @@ def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, ch
             assert states[name] == NodeState(
                 role, raft.term, log, raft.commit, raft.log.compacted_index
             )
-    assert any(change in words for words in state_changes(steps))
+    assert any(change in words for words in describe_state_changes(steps))
 
 
 @pytest.mark.parametrize(
@@ -97,24 +104,24 @@ def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, ch
 )
 def test_a_change_of_state_is_described(after, words):
     steps = [Step(0, "a", "", NodeState("follower", 2, (1, 1, 2), 1)), Step(1, "a", "", after)]
-    assert state_changes(steps)[1] == words
+    assert describe_state_changes(steps)[1] == words
 
 
 def test_steps_are_folded_unless_they_change_a_state_or_cause_a_change():
     steps = [
         Step(0, "b", "boots", NodeState("follower")),
-        Step(1, "a", "timer", sent=(Sent(0, "b", "vote"),)),
-        Step(2, "a", "timer", sent=(Sent(1, "b", "ping"),)),
+        Step(1, "a", "timer", sent=(SentMessage(0, "b", "vote"),)),
+        Step(2, "a", "timer", sent=(SentMessage(1, "b", "ping"),)),
         Step(3, "b", "ping", NodeState("follower"), received=1),
         Step(4, "b", "vote", NodeState("follower", 1), received=0),
         Step(5, "", "partition", fault=True),
         Step(6, "a", "timer"),
         Step(7, "a", "timer"),
     ]
-    assert key_steps(steps) == [0, 1, 4, 5, 7]
+    assert find_key_steps(steps) == [0, 1, 4, 5, 7]
 
 
-def test_the_steps_of_a_hunt_include_faults_replays_and_answers_to_clients():
+def test_the_steps_of_a_hunt_include_faults_replays_and_responses_to_clients():
     run = simswarm.run(
         "simswarm: 1\ncluster: {workers: 0, network: perfect, raft: {tick: 50ms}}\n"
         "events: [{at: 2s, crash: m2, for: 200ms},\n"
@@ -122,7 +129,7 @@ def test_the_steps_of_a_hunt_include_faults_replays_and_answers_to_clients():
     )
     records = run.recording().records
     assert trace_digest(records) == run.result["trace_digest"]
-    steps = raft_steps(records)
+    steps = extract_raft_steps(records)
     assert [step.node for step in steps if step.fault and step.state] == ["m2"]
     deliveries = Counter(step.received for step in steps if step.received is not None)
     assert max(deliveries.values()) == 2

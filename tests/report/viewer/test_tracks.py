@@ -8,9 +8,9 @@ import simswarm
 from simswarm.report.viewer.tracks import Tracks
 from simswarm.runner.explain import explain_task
 from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.scenario.shipped import shipped_folder
+from simswarm.scenario.shipped import get_shipped_directory
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 
 
 def states(tracks, seconds=1e9):
@@ -40,7 +40,7 @@ def test_a_waiting_task_has_the_reason_that_explain_gives(outage):
     assert waiting.detail == explain_task(outage.scenario, "gpu.1", 5 * SECOND).error != ""
 
 
-def test_a_task_behind_a_partition_runs_although_it_was_given_up():
+def test_a_task_behind_a_partition_runs_although_the_managers_replaced_it():
     swarm = simswarm.Cluster(managers=1, workers=2)
     swarm.docker("service create --name web --replicas 3 web:1")
     swarm.advance("5s")
@@ -62,9 +62,9 @@ def test_a_task_behind_a_partition_runs_although_it_was_given_up():
 def test_a_task_is_not_starting_while_its_node_has_no_power():
     task = {"task": "a", "service": "web", "to": "assigned", "desired": "running", "assigned": "w1"}
     records = [
-        record_of(SECOND, "m1", "task.state", tuple(task.items())),
-        record_of(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
-        record_of(3 * SECOND, "w1", "process.restart", ()),
+        create_trace_record(SECOND, "m1", "task.state", tuple(task.items())),
+        create_trace_record(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        create_trace_record(3 * SECOND, "w1", "process.restart", ()),
     ]
     views = [view for _, view in Tracks(records).tasks["a"]]
     assert [view.status for view in views] == ["starting", "waiting", "starting"]
@@ -74,8 +74,8 @@ def test_a_task_is_not_starting_while_its_node_has_no_power():
 def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
     task = {"task": "a", "service": "web", "to": "running", "desired": "running", "index": 9}
     records = [
-        record_of(SECOND, "m1", "task.state", tuple(task.items())),
-        record_of(2 * SECOND, "m2", "raft.alone", (("index", 8),)),
+        create_trace_record(SECOND, "m1", "task.state", tuple(task.items())),
+        create_trace_record(2 * SECOND, "m2", "raft.alone", (("index", 8),)),
     ]
     tasks = Tracks(records).tasks
     assert (list(states(tasks, 1)), states(tasks, 2)) == (["a"], {})
@@ -83,7 +83,9 @@ def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "lesson", sorted(shipped_folder().glob("teaching/[0-9]*.yaml")), ids=lambda path: path.stem
+    "lesson",
+    sorted(get_shipped_directory().glob("teaching/[0-9]*.yaml")),
+    ids=lambda path: path.stem,
 )
 def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
     run = simswarm.run(lesson)
@@ -106,8 +108,8 @@ def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
 
 def test_nodes_without_a_route_cannot_reach_each_other():
     records = [
-        record_of(0, "w1", "process.boot", ()),
-        record_of(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
-        record_of(2 * SECOND, "", "network.routes", (("groups", ()),)),
+        create_trace_record(0, "w1", "process.boot", ()),
+        create_trace_record(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
+        create_trace_record(2 * SECOND, "", "network.routes", (("groups", ()),)),
     ]
     assert [node.links for _, node in Tracks(records).nodes["w1"]] == ["", "can't reach m1, m2", ""]

@@ -86,7 +86,7 @@ def test_a_bundle_without_messages_is_run_again_if_that_gives_the_same_run(capsy
     done.result["digest"] = "sha256:0"
     done.save("tiny.swrun")
     assert run(["view", "tiny.swrun", "--raft"]) == 2
-    assert "runs differently now" in capsys.readouterr().err
+    assert "runs differently in this version" in capsys.readouterr().err
 
 
 def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
@@ -107,11 +107,11 @@ def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
         ("tiny.yaml --raft --between 2s", "expected two times"),
         ("tiny.yaml --raft --between 2s..1s", "did you mean 1s..2s"),
         ("tiny.yaml --raft --between 8s..9s", "no step between 8 s and 9 s"),
-        ("tiny.yaml tiny.yaml --raft", "for one run"),
+        ("tiny.yaml tiny.yaml --raft", "shows a single run"),
         ("tiny.yaml --save tiny.yaml", "such as run.html"),
         ("leader-crsh", "did you mean 'leader-crash'?"),
         ("none.swrun", "no such file"),
-        ("none.swrun --seed 2", "a bundle's run is fixed"),
+        ("none.swrun --seed 2", "not to a saved bundle"),
     ],
 )
 def test_bad_usage_is_explained(line, error, capsys):
@@ -120,9 +120,9 @@ def test_bad_usage_is_explained(line, error, capsys):
 
 
 def test_a_run_describes_itself(outage):
-    assert repr(outage) == "<Run outage, seed 1: pass after 85 s, 1 of 1 expectation held>"
-    assert re.search("PASS.*new leader.*nowhere yet.*no suitable node", outage._repr_html_())
-    with pytest.raises(InvalidSpec, match="there are tasks, roles"):
+    assert repr(outage) == "<Run outage, seed 1: pass after 85 s, 1 of 1 expectation passed>"
+    assert re.search("PASS.*new leader.*unassigned.*no suitable node", outage._repr_html_())
+    with pytest.raises(InvalidSpec, match="available plots: tasks, roles"):
         outage.plot("role")
 
 

@@ -12,13 +12,18 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.runner.faults import budget, expand
-from simswarm.runner.faults.budget import keeps_quorum, max_faulty, minority_of, outages
+from simswarm.runner.faults.budget import (
+    count_peak_faulty_managers,
+    count_tolerated_failures,
+    find_outages,
+    keeps_quorum,
+)
 from simswarm.runner.faults.forms import FORMS
-from simswarm.runner.fork import forked
+from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.grammar.targets import Group, Named, Target
 from simswarm.scenario.loading.load import load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.swarm.base.time import SECOND
 
@@ -145,11 +150,11 @@ def test_a_majority_is_always_up_and_connected(scenario, seed):
         for name in names(drawn, event.action.target)
         if name in drawn.cluster.manager_names
     }
-    assert len(lost) <= minority_of(scenario.cluster.managers)
+    assert len(lost) <= count_tolerated_failures(scenario.cluster.managers)
 
 
-def test_links_that_the_budget_takes_for_good_cost_the_quorum(monkeypatch):
-    monkeypatch.setattr(budget, "stops_messages", lambda action: False)
+def test_link_faults_that_the_budget_treats_as_harmless_can_cost_the_quorum(monkeypatch):
+    monkeypatch.setattr(budget, "blocks_messages", lambda action: False)
     scenario = scenario_of(("link",), managers=3, every="1s")
     drawn = [expand(scenario, seed) for seed in range(5)]
     assert not all(has_quorum(one, at) for one in drawn for at in instants(one))
@@ -159,12 +164,12 @@ def test_links_that_the_budget_takes_for_good_cost_the_quorum(monkeypatch):
 def test_faults_of_every_kind_can_be_run(kind):
     drawn = expand(scenario_of((kind,)), 1)
     assert drawn.drawn_events
-    assert load_locked(lock(drawn)) == drawn  # which refuses what can't be run
+    assert load_locked(format_locked_scenario(drawn)) == drawn  # which refuses what can't be run
 
 
 @settings(max_examples=40)
 @given(scenarios, st.integers(0, 2**32))
-def test_faults_are_over_with_the_window(scenario, seed):
+def test_faults_end_within_the_window(scenario, seed):
     drawn = expand(scenario, seed)
     assert drawn.events[: len(scenario.events)] == scenario.events
     window = scenario.nemesis.between
@@ -194,7 +199,9 @@ def test_another_seed_draws_other_faults_and_in_time_every_form():
 
 def test_without_a_quorum_to_keep_more_is_broken():
     scenarios = [scenario_of(managers=3, quorum=False, every="1s"), scenario_of(managers=3)]
-    free, kept = ([keeps_quorum(expand(one, seed)) for seed in range(15)] for one in scenarios)
+    free, kept = (
+        [keeps_quorum(expand(scenario, seed)) for seed in range(15)] for scenario in scenarios
+    )
     assert all(kept)
     assert not all(free)
 
@@ -241,9 +248,9 @@ def test_a_quorum_that_the_scenario_breaks_itself_is_not_broken_further():
         ("{at: 1s, crash: {target: m1, lose: disk}, for: 1s}, {at: 99s, crash: m2, for: 1s}", 2),
     ],
 )
-def test_who_is_hurt_at_once_is_counted(events, most):
+def test_simultaneously_faulty_nodes_are_counted(events, most):
     scenario = load_scenario(f"simswarm: 1\nname: x\nevents: [{events}]\n")
-    assert max_faulty(outages(scenario, scenario.events)) == most
+    assert count_peak_faulty_managers(find_outages(scenario, scenario.events)) == most
     assert keeps_quorum(scenario) == (most <= 1)
 
 
@@ -263,14 +270,14 @@ def text(managers: int, quorum: str = "true") -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("managers", [3, 5])
-def test_swarms_get_over_every_nemesis_that_leaves_them_a_quorum(managers):
+def test_swarms_recover_from_every_nemesis_that_leaves_them_a_quorum(managers):
     for seed in range(1, 7):
         run = simswarm.run(text(managers), seed=seed)
         assert run.verdict == "pass", (seed, run.result["expectations"])
         assert run.result["marks"]["nemesis"] == 80.0
 
 
-def test_what_a_bundle_holds_is_the_same_run(tmp_path):
+def test_a_bundle_replays_the_same_run(tmp_path):
     run = simswarm.run(text(3), seed=5)
     with ZipFile(run.save(tmp_path / "x.swrun")) as bundle:
         locked = bundle.read("scenario.lock.yaml").decode()
@@ -283,9 +290,9 @@ def test_what_a_bundle_holds_is_the_same_run(tmp_path):
 
 def test_a_fork_has_the_same_faults_up_to_its_moment_and_after():
     scenario = load_scenario(text(3))
-    fork = simswarm.run(forked(scenario, 70 * SECOND, ["crash: w1"], 5), seed=5)
+    fork = simswarm.run(fork_scenario(scenario, 70 * SECOND, ["crash: w1"], 5), seed=5)
     told = [
-        [(one.t, one.get("text")) for one in run.trace if one.kind == "event"]
+        [(record.t, record.get("text")) for record in run.trace if record.kind == "event"]
         for run in (simswarm.run(scenario, seed=5), fork)
     ]
     assert [one for one in told[1] if one not in told[0]] == [(70 * SECOND, "crash w1")]

@@ -1,4 +1,4 @@
-"""A leader goes on working after a transfer of its leadership has failed."""
+"""A leader keeps working after a failed leadership transfer."""
 
 import pytest
 
@@ -21,5 +21,5 @@ events:
 until: 16s
 expect: [{{at_end: "services.web.running == 1 && raft.leader_changes == 0"}}]
 """)
-    assert [one.name for one in done.invariants if not one.holds] == []
+    assert [invariant.name for invariant in done.invariants if not invariant.holds] == []
     assert done.verdict == "pass"

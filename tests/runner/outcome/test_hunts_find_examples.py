@@ -1,12 +1,12 @@
-"""Hunts find bugs that only their outcome shows."""
+"""Hunts find bugs that only the outcome checks can detect."""
 
 import pytest
 
 import simswarm
-from simswarm.hunt.swarm.target import Swarm
-from simswarm.runner.outcome.network.tables import TablesAreRight
+from simswarm.hunt.swarm.target import SwarmTarget
+from simswarm.runner.outcome.network.tables import TablesMatchContainers
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
 
@@ -14,8 +14,10 @@ from simswarm.swarm.gossip.discovery import ServiceDiscovery
 def first_finding(mutant=""):
     """Return the name of the check that fails first in the hunts of seeds 1 to 60."""
     settings = {"x-mutant": mutant} if mutant else {}
-    hunted = Swarm(lock(load_scenario(find_scenario("control-plane"), settings)))
-    outcomes = (outcome for _, outcome in hunted.outcomes(range(1, 61)))
+    hunted = SwarmTarget(
+        format_locked_scenario(load_scenario(find_scenario("control-plane"), settings))
+    )
+    outcomes = (outcome for _, outcome in hunted.run_seeds(range(1, 61)))
     return next((outcome.invariant for outcome in outcomes if outcome.violated), None)
 
 
@@ -34,7 +36,7 @@ def test_hunts_find_that_a_start_first_update_leaves_no_task():
 @pytest.mark.slow
 def test_hunts_find_that_nodes_know_no_names(monkeypatch):
     monkeypatch.setattr(ServiceDiscovery, "add", lambda *_, **__: None)
-    assert first_finding() == TablesAreRight.rule
+    assert first_finding() == TablesMatchContainers.rule
 
 
 @pytest.mark.slow

@@ -24,4 +24,4 @@ REBOOT = "{at: 4s, crash: m1, for: 500ms}"
 def test_autolock_and_a_wrong_clock_may_keep_a_manager_out(cause):
     done = simswarm.run(SCENARIO % f"{cause}, {REBOOT}")
     assert all(invariant.holds for invariant in done.invariants)
-    assert done.result["outcome"]["not_judged"] == "the managers have no quorum"
+    assert done.result["outcome"]["not_evaluated"] == "the managers have no quorum"

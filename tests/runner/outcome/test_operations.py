@@ -1,5 +1,8 @@
-"""Every operation ends: each check finds a bug that keeps one from ending, waits for none that
-may take for ever, and names Docker's quirks."""
+"""The checks that every operation terminates.
+
+Each check finds a bug that blocks an operation, skips operations that may legitimately take
+indefinitely long, and names Docker's quirks.
+"""
 
 from __future__ import annotations
 
@@ -55,49 +58,53 @@ def docker(command: str, at: int = 4) -> str:
 
 
 def violations(of: Run) -> dict[str, str]:
-    return {one.name: one.violations[0].message for one in of.invariants if one.violations}
+    return {
+        invariant.name: invariant.violations[0].message
+        for invariant in of.invariants
+        if invariant.violations
+    }
 
 
 BUGS = [
     (
         "nodes become ready or down",
-        "w1 is up, but takes no part in the swarm",
-        "node.swarm_lifecycle.SwarmLifecycle._resume",
+        "w1 is up, but isn't participating in the swarm",
+        "node.swarm_lifecycle.SwarmLifecycle._resume_with_credentials",
         {"cluster": "node: {boot: 0s}"},
         ("{at: 3s, crash: w1, for: 1s}",),
     ),
     (
         "nodes become ready or down",
         "w1 is ready instead of down",
-        "manager.dispatcher.dispatcher.Dispatcher._on_expiry",
+        "manager.dispatcher.dispatcher.Dispatcher._on_heartbeat_timeout",
         {},
         ("{at: 4s, crash: w1}",),
     ),
     (
         "changes of roles and members end",
         "w1 hasn't joined the Raft group",
-        "node.membership_client.RaftMembershipClient.ask",
+        "node.membership_client.RaftMembershipClient.request_membership",
         {},
         ("{at: 4s, promote: w1}",),
     ),
     (
         "rotations of the root and of keys end",
-        "the rotation of the root hasn't ended",
+        "the root CA rotation hasn't finished",
         "manager.ca.rotation.finish_rotation",
         {},
         (docker("swarm ca --rotate"),),
     ),
     (
         "rotations of the root and of keys end",
-        "m1 still rotates the key of its Raft log",
-        "raftmember.keys.DataKeyManager.rewritten",
+        "m1 is still rotating the key of its Raft log",
+        "raftmember.keys.DataKeyManager.on_log_write_completed",
         {},
         (docker("swarm update --autolock"),),
     ),
     (
         "certificates are renewed",
         "hasn't renewed its certificate",
-        "node.enrolment.Enrolment._plan_renewal",
+        "node.enrolment.Enrolment._schedule_renewal",
         {"cluster": "long_timers: {speedup: 10000, cert_expiry: 10h}"},
         (docker("node update --label-add a=b w1", 1),),
     ),
@@ -110,14 +117,14 @@ BUGS = [
     ),
     (
         "updates end",
-        "the update of web hasn't ended",
-        f"{ORCHESTRATOR}.updates.complete",
+        "the update of web hasn't finished",
+        f"{ORCHESTRATOR}.updates.complete_update",
         {},
         (docker("service update --force web"),),
     ),
     (
         "updates end",
-        "has an earlier spec, but no update is under way",
+        "has an outdated spec, but no update is in progress",
         f"{ORCHESTRATOR}.updates.UpdateSupervisor.update",
         {},
         (docker("service update --force web"),),
@@ -160,7 +167,7 @@ def test_an_operation_ends_unless_a_function_does_nothing(
 ):
     correct = run(*events, **settings)
     assert (violations(correct), correct.verdict) == ({}, "pass")
-    assert next(one.checked for one in correct.invariants if one.name == rule)
+    assert next(invariant.checked for invariant in correct.invariants if invariant.name == rule)
     owner, _, name = f"simswarm.swarm.{function}".rpartition(".")
     monkeypatch.setattr(resolve_name(owner), name, lambda *_, **__: None)
     assert message in violations(run(*events, **settings))[rule]
@@ -181,19 +188,19 @@ def test_a_manager_that_stays_behind_is_a_violation(monkeypatch):
     assert "m3 at index" in found["managers have a leader and catch up"]
 
 
-def test_a_forgotten_demotion_is_named_and_leaves_the_end_unjudged():
+def test_a_forgotten_demotion_is_named_and_leaves_the_end_unevaluated():
     # before the next write, which comes when the worker that m2 served registers again
     crash = "{at: 3s10ms, crash: {target: m1, lose: unsynced}, for: 500ms}"
     done = run("{at: 3s, demote: m2}", crash, managers=2, cluster="node: {boot: 0s}")
     assert violations(done) == {}
     assert done.result["outcome"]["quirks"] == ["change of managers is forgotten"]
-    assert "count on the vote" in done.result["outcome"]["not_judged"]
+    assert "need the vote" in done.result["outcome"]["not_evaluated"]
 
 
 def test_a_locked_manager_does_not_count_for_the_quorum():
     events = (docker("swarm update --autolock", 1), "{at: 4s, crash: m1, for: 500ms}")
     done = run(*events, cluster="node: {boot: 0s}")
-    assert done.result["outcome"]["not_judged"] == "the managers have no quorum"
+    assert done.result["outcome"]["not_evaluated"] == "the managers have no quorum"
 
 
 def test_a_manager_that_does_not_start_again_is_a_violation(monkeypatch):
@@ -208,12 +215,12 @@ def test_a_manager_that_does_not_start_again_is_a_violation(monkeypatch):
 
 
 def test_a_manager_that_forgets_its_swarm_counts_for_the_quorum(monkeypatch):
-    monkeypatch.setattr(SwarmLifecycle, "_resume", lambda *_: None)
+    monkeypatch.setattr(SwarmLifecycle, "_resume_with_credentials", lambda *_: None)
     found = violations(run("{at: 4s, crash: m1, for: 500ms}", cluster="node: {boot: 0s}"))
     assert "there is no leader" in found["managers have a leader and catch up"]
 
 
-def test_a_call_without_an_answer_is_a_violation(monkeypatch):
+def test_a_call_without_a_response_is_a_violation(monkeypatch):
     monkeypatch.setattr(checks, "SETTLING_LIMIT", 70 * SECOND)
     accept = resolve_name("simswarm.swarm.manager.forwarding.ApiProxy.accept")
     monkeypatch.setattr(
@@ -221,17 +228,18 @@ def test_a_call_without_an_answer_is_a_violation(monkeypatch):
         lambda proxy, call: b"unheard" in call.frame or accept(proxy, call),
     )
     found = violations(run(docker("network create --driver overlay unheard")))
-    assert "m1 was up, but never answered 'network create" in found["calls are answered"]
+    assert "m1 was up, but never responded to 'network create" in found["calls are answered"]
 
 
 def test_a_pause_needs_a_task_that_has_ended(monkeypatch):
     update = docker("service update --image flaky web")
     assert violations(run(update)) == {}
-    pause = resolve_name(f"simswarm.swarm.{ORCHESTRATOR}.updates.pause")
+    pause = resolve_name(f"simswarm.swarm.{ORCHESTRATOR}.updates.pause_update")
     monkeypatch.setattr(
-        f"simswarm.swarm.{ORCHESTRATOR}.updates.pause", lambda tx, id, _: pause(tx, id, "why not")
+        f"simswarm.swarm.{ORCHESTRATOR}.updates.pause_update",
+        lambda tx, id, _: pause(tx, id, "why not"),
     )
-    assert "is paused by no task's end" in violations(run(update))["updates end"]
+    assert "paused although no task ended" in violations(run(update))["updates end"]
 
 
 @pytest.mark.parametrize(
@@ -304,6 +312,6 @@ def test_a_quirk_of_docker_is_named(quirk, settings, events):
 
 
 def test_a_worker_token_that_makes_a_manager_is_found(monkeypatch):
-    monkeypatch.setattr(server, "role_by_token", lambda *_: NodeRole.MANAGER)
+    monkeypatch.setattr(server, "get_role_for_token", lambda *_: NodeRole.MANAGER)
     message = violations(run())["changes of roles and members end"]
-    assert message == "w1 joins as a manager with the token of a worker"
+    assert message == "w1 joined as a manager with a worker token"

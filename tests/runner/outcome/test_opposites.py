@@ -18,7 +18,7 @@ cluster: {managers: 1, workers: 0, gossip: on}
 
 
 def test_every_invariant_has_an_opposite_or_a_reason():
-    invariants = [one.name for one in simswarm.run(SCENARIO).invariants]
+    invariants = [invariant.name for invariant in simswarm.run(SCENARIO).invariants]
     section = PAGE.read_text().partition("\n## Opposites\n")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| (.+?) \| (.+) \|$", section, re.MULTILINE)[2:]
     assert sorted(name for name, _ in rows) == sorted(invariants)

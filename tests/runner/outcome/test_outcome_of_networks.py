@@ -1,4 +1,4 @@
-"""The checks of networks hold on the correct code, excuse Docker's quirks, and find bugs."""
+"""The network checks pass on the correct code, exempt Docker's quirks, and find bugs."""
 
 import pytest
 
@@ -7,9 +7,9 @@ from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
 from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.idle import GossipBecomesIdle
 from simswarm.runner.outcome.network.requests import RequestsSucceed
-from simswarm.runner.outcome.network.rest import GossipComesToRest
-from simswarm.runner.outcome.network.tables import TablesAreRight
+from simswarm.runner.outcome.network.tables import TablesMatchContainers
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipAgent
@@ -19,8 +19,8 @@ from simswarm.swarm.gossip.networkdb import NetworkDB, NetworkEvent
 from simswarm.swarm.gossip.overlay import OverlayPeers
 from simswarm.swarm.manager.allocator import allocator
 
-GROUP, TABLES, REQUESTS = OneGossipGroup, TablesAreRight, RequestsSucceed
-REST = GossipComesToRest
+GROUP, TABLES, REQUESTS = OneGossipGroup, TablesMatchContainers, RequestsSucceed
+REST = GossipBecomesIdle
 ALLOCATION = TasksGetTheirNetworks
 ALL = (ALLOCATION, GROUP, TABLES, REQUESTS, REST)
 WEB = """
@@ -61,7 +61,7 @@ def run(monkeypatch, scenario, *chosen, limit=8):
     monkeypatch.setattr(checks, "CHECKS", chosen)
     monkeypatch.setattr(checks, "SETTLING_LIMIT", limit * SECOND)
     done = simswarm.run(scenario)
-    found = [one for one in done.invariants if isinstance(one, chosen)]
+    found = [invariant for invariant in done.invariants if isinstance(invariant, chosen)]
     assert [one.stopped for one in found] == [""] * len(chosen)
     messages = [violation.message for one in found for violation in one.violations]
     return messages, done.result["outcome"]
@@ -75,7 +75,7 @@ def run(monkeypatch, scenario, *chosen, limit=8):
 )
 def test_the_correct_code_passes(monkeypatch, scenario):
     messages, outcome = run(monkeypatch, scenario, *ALL)
-    assert (messages, outcome["not_judged"], outcome["quirks"]) == ([], None, [])
+    assert (messages, outcome["not_evaluated"], outcome["quirks"]) == ([], None, [])
 
 
 def nothing(*_, **__):
@@ -131,32 +131,52 @@ BUGS = {
     "no ports": (endpoint_with(ports=()), SMALLER, ALLOCATION, "a published port for 80/tcp"),
     "no virtual ip": (endpoint_with(virtual_ips=()), SMALLER, ALLOCATION, "a virtual IP on"),
     "nothing is added": (without(ServiceDiscovery, "add"), SMALLER, TABLES, "missing: "),
-    "tasks stay": (without(ServiceDiscovery, "_remove_from_service"), SMALLER, TABLES, "wrong: "),
+    "tasks stay": (
+        without(ServiceDiscovery, "_remove_service_endpoint"),
+        SMALLER,
+        TABLES,
+        "wrong: ",
+    ),
     "names stay": (without(ServiceDiscovery, "_remove_name"), SMALLER, TABLES, "wrong: "),
     "no names": (without(ServiceDiscovery, "_add_name"), SMALLER, TABLES, "missing: on front"),
-    "no backend": (without(ServiceDiscovery, "_balance"), SMALLER, TABLES, "is balanced over"),
-    "backends stay": (without(ServiceDiscovery, "_unbalance"), SMALLER, TABLES, "is balanced over"),
+    "no backend": (without(ServiceDiscovery, "_add_backend"), SMALLER, TABLES, "is balanced over"),
+    "backends stay": (
+        without(ServiceDiscovery, "_remove_backend"),
+        SMALLER,
+        TABLES,
+        "is balanced over",
+    ),
     "wrong address": (add_with(address="10.9.9.9"), SMALLER, TABLES, "missing: "),
     "no alias": (add_with(aliases=()), SMALLER, TABLES, "missing: on front, shop is"),
     "closed port": (add_with(ports=()), SMALLER, TABLES, "port 8000/tcp is open"),
-    "no peers": (without(OverlayPeers, "_program"), SMALLER, TABLES, " is on "),
+    "no peers": (without(OverlayPeers, "_add_kernel_entry"), SMALLER, TABLES, " is on "),
     "peers stay": (without(OverlayPeers, "remove"), SMALLER, TABLES, " is on "),
     "networks aren't left": (without(NetworkDB, "leave_network"), REMOVED, TABLES, "hasn't left"),
     "one container gets all": (
         (LoadBalancer, "next_server", lambda self: self.servers[0]),
-        *(SMALLER, REQUESTS, "reach only 1 of its 2 containers"),
+        *(SMALLER, REQUESTS, "reach only 1 of the service's 2 containers"),
     ),
     "no container is chosen": (without(LoadBalancer, "next_server"), SMALLER, REQUESTS, "refused"),
-    "nobody joins": (without(GossipAgent, "_contact"), SMALLER, GROUP, "doesn't take"),
-    "nobody dies": (without(MemberList, "on_suspect"), CRASH, GROUP, "a name that is gone"),
+    "nobody joins": (
+        without(GossipAgent, "_send_join_requests"),
+        SMALLER,
+        GROUP,
+        "doesn't consider",
+    ),
+    "nobody dies": (without(MemberList, "on_suspect"), CRASH, GROUP, "an obsolete name"),
     "endless repeats": (
         (NetworkDB, "receive", repeat_network_events),
         SMALLER,
         REST,
-        "still gossips",
+        "is still broadcasting",
     ),
-    "endless joins": ((GossipAgent, "_must_retry", lambda _: True), SMALLER, REST, "a second"),
-    "no sweep": (without(NetworkDB, "sweep"), OLD_TOMBSTONE, REST, "doesn't age"),
+    "endless joins": (
+        (GossipAgent, "_needs_join_or_reconnect", lambda _: True),
+        SMALLER,
+        REST,
+        "a second",
+    ),
+    "no sweep": (without(NetworkDB, "sweep"), OLD_TOMBSTONE, REST, "is not decreasing"),
 }
 
 
@@ -197,13 +217,13 @@ QUIRKS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("quirk", QUIRKS)
-def test_a_quirk_of_docker_is_excused_by_its_name(monkeypatch, quirk):
+def test_a_quirk_of_docker_is_exempt_by_name(monkeypatch, quirk):
     messages, outcome = run(monkeypatch, QUIRKS[quirk], GROUP, TABLES, REQUESTS, limit=120)
     assert (messages, outcome["quirks"]) == ([], [quirk])
 
 
 @pytest.mark.slow
-def test_a_changed_port_excuses_no_name(monkeypatch):
+def test_a_changed_port_exempts_no_name(monkeypatch):
     monkeypatch.setattr(ServiceDiscovery, "_remove_name", nothing)
     (message,), _ = run(monkeypatch, QUIRKS["shared virtual ip"], TABLES)
     assert "wrong: on front" in message
@@ -214,21 +234,21 @@ class LateLeave(OutcomeCheck):
 
     rule = "late leave"
 
-    def missing(self):
+    def find_unmet_condition(self):
         if not self.checked:
             self.checked = 1
             own, other = map(self.view.gossip_tables, ("m1", "w1"))
             (front,) = {network for network, _ in own.discovery.names}
-            own.gossip.db._mark_deleted(front, other.gossip.name)
+            own.gossip.db._mark_entries_deleted(front, other.gossip.name)
         return ""
 
 
-def test_false_tombstones_are_excused_only_if_their_owner_has_left_the_network(monkeypatch):
+def test_false_tombstones_are_exempt_only_if_their_owner_has_left_the_network(monkeypatch):
     away = swarm(12, "{at: 2s, scale: {web: 0}}", "{at: 8s, scale: {web: 2}}")
     messages, outcome = run(monkeypatch, away, LateLeave, TABLES, REQUESTS)
     assert (messages, outcome["quirks"]) == ([], ["false tombstone"])
     (message,), outcome = run(monkeypatch, SMALLER, LateLeave, TABLES)
-    assert "the tables of m1 differ (missing: on front" in message
+    assert "the routing tables of m1 are incorrect (missing: on front" in message
     assert outcome["quirks"] == []
 
 
@@ -244,6 +264,8 @@ def test_a_node_that_rejoins_a_network_in_one_step_may_drop_its_tombstones(monke
     early = "events: [{at: 5s, scale: {other: 1}}, {at: 8s, docker: service update --force web}, "
     scenario = QUIRKS["old balancer address"].replace("\n  networks: {front", other)
     done = simswarm.run(scenario.replace("events: [", early))
-    changes = [one for one in done.trace if (one.kind, one.node) == ("overlay.network", "w1")]
+    changes = [
+        record for record in done.trace if (record.kind, record.node) == ("overlay.network", "w1")
+    ]
     assert changes[-2].t == changes[-1].t, "it has left and joined again"
-    assert [one.name for one in done.invariants if one.violations] == []
+    assert [invariant.name for invariant in done.invariants if invariant.violations] == []

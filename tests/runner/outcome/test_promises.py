@@ -1,5 +1,4 @@
-"""The checks of updates, of prompt work and of bounds on work hold in a small swarm, and each
-reports a bug that is planted in it."""
+"""The checks of updates, promptness and bounded work pass on correct code, and find bugs."""
 
 from __future__ import annotations
 
@@ -138,60 +137,62 @@ def scaled(factor: float) -> Callable[..., int]:
 # fmt: off
 BUGS = {
     "failed task relieves the old one": Bug(
-        start_first("pause"), AVAILABILITY, "no replacement of it has run",
-        updates.UpdateSupervisor, "_reached",
+        start_first("pause"), AVAILABILITY, "before any replacement was running",
+        updates.UpdateSupervisor, "_on_task_running_or_ended",
         lambda original, *args: original(*args[:-1], TaskState.RUNNING),
     ),
     "one slot at a time": Bug(
-        UPDATE, PACE, "1 slots under update", updates.UpdateRun, "hand_out",
+        UPDATE, PACE, "updating only 1 slots", updates.RollingUpdate, "assign_slots",
         lambda original, run: (run.workers.__delitem__(slice(1, None)), original(run))[1],
     ),
     "long delay": Bug(
-        UPDATE, PACE, "0 slots under update", updates.UpdateRun, "__init__",
+        UPDATE, PACE, "updating only 0 slots", updates.RollingUpdate, "__init__",
         with_config(delay=2 * SECOND),
     ),
     "long monitoring": Bug(
-        UPDATE, PACE, "isn't complete", updates.UpdateRun, "begin_monitoring", scaled(2)
+        UPDATE, PACE, "isn't complete", updates.RollingUpdate, "begin_monitoring", scaled(2)
     ),
     "failures are tolerated": Bug(
-        FAILING_UPDATE, PACE, "goes on after", updates.UpdateRun, "__init__",
+        FAILING_UPDATE, PACE, "continues after", updates.RollingUpdate, "__init__",
         with_config(max_failure_ratio=0.9),
     ),
     "no reason for waiting": Bug(
         swarm("placement: {constraints: [node.hostname==none]}", until=4), PROMPTNESS,
-        "neither a node nor a reason", Scheduler, "_explain", ignored,
+        "neither a node nor a scheduling error", Scheduler, "_write_task_error", ignored,
     ),
     "long restart delay": Bug(
-        EXITS, PROMPTNESS, "isn't told to run", restart, "restart_delay", scaled(2.5)
+        EXITS, PROMPTNESS, "still isn't running", restart, "restart_delay", scaled(2.5)
     ),
     "no addresses": Bug(
         EXITS, PROMPTNESS, "no addresses", Allocator, "on_changes", ignores_replacements
     ),
     "late assignments": Bug(
-        EXITS, PROMPTNESS, "its node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
+        EXITS, PROMPTNESS, "the node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
     ),
-    "unnoticed exit": Bug(EXITS, PROMPTNESS, "isn't reported", TaskManager, "on_died", ignored),
+    "unnoticed exit": Bug(
+        EXITS, PROMPTNESS, "hasn't been reported", TaskManager, "on_died", ignored
+    ),
     "short history": Bug(
-        EXITS, "task history is kept", "leaves 2 tasks", reaper.TaskReaper, "_history_limit",
+        EXITS, "task history is kept", "leaves 2 tasks", reaper.TaskReaper, "_get_history_limit",
         lambda original, *args: original(*args) - 1,
     ),
     "newest history is deleted": Bug(
-        EXITS, "task history is kept", "before the older", reaper, "by_age",
+        EXITS, "task history is kept", "before the older", reaper, "sort_by_age",
         lambda original, tasks: original(tasks)[::-1],
     ),
-    "early renewal": Bug(RENEWALS, WORK, "early", Enrolment, "_until_renewal", scaled(0.5)),
+    "early renewal": Bug(RENEWALS, WORK, "early", Enrolment, "_compute_renewal_delay", scaled(0.5)),
     "rewrites": Bug(EXITS, WORK, "written again", reaper.TaskReaper, "perform", rewrites_service),
-    "repeated reports": Bug(REST, WORK, "same status", Reporter, "accepted", reports_again),
+    "repeated reports": Bug(REST, WORK, "same status", Reporter, "on_accepted", reports_again),
     "echoed reports": Bug(
-        REST, WORK, "again though", assignments, "tasks_equal_stable", lambda *_: False
+        REST, WORK, "sent the unchanged", assignments, "are_tasks_equivalent", lambda *_: False
     ),
     "empty assignments": Bug(
-        REST, WORK, "without any change", dispatcher.Dispatcher, "_send_assignments", twice
+        REST, WORK, "that contains no changes", dispatcher.Dispatcher, "_send_assignments", twice
     ),
     "quick heartbeats": Bug(REST, WORK, "heartbeat after only", Session, "receive", hurries),
-    "writes at rest": Bug(REST, WORK, "keeps working", Session, "on_timer", writes_again),
-    "busy timer": Bug(swarm(until=4), WORK, "in a loop", Agent, "timer", spins),
-    "lost session": Bug(REST, WORK, "loses its session", Session, "on_timer", drops_session),
+    "writes at rest": Bug(REST, WORK, "should be idle", Session, "on_timer", writes_again),
+    "busy timer": Bug(swarm(until=4), WORK, "in a tight loop", Agent, "on_timer", spins),
+    "lost session": Bug(REST, WORK, "lost its session", Session, "on_timer", drops_session),
 }
 # fmt: on
 QUICK = ("failed task relieves the old one", "long delay", "repeated reports")
@@ -213,7 +214,7 @@ def violations(run: Run, check: str) -> str:
 def test_a_planted_bug_is_reported_by_its_check(name, monkeypatch):
     bug = BUGS[name]
     right = correct(bug.scenario)
-    assert [one.name for one in right.invariants if not one.holds] == []
+    assert [invariant.name for invariant in right.invariants if not invariant.holds] == []
     original, wrong = getattr(bug.owner, bug.name), bug.wrong
     planted = (lambda *args: wrong(original, *args)) if callable(wrong) else wrong
     monkeypatch.setattr(bug.owner, bug.name, planted)
@@ -230,7 +231,7 @@ def test_a_failed_start_first_update_that_continues_meets_dockers_quirk():
 
 def test_a_slow_network_is_no_reason_to_demand_prompt_work():
     run = simswarm.run(swarm("", update_to("better"), cluster="network: {latency: 900ms}"))
-    assert [one.name for one in run.invariants if not one.holds] == []
+    assert [invariant.name for invariant in run.invariants if not invariant.holds] == []
 
 
 def test_a_node_that_gets_its_new_role_without_a_session_renews_only_once(monkeypatch):
@@ -246,28 +247,30 @@ def test_a_node_that_gets_its_new_role_without_a_session_renews_only_once(monkey
     monkeypatch.setattr(Session, "on_timer", stays_away)
     monkeypatch.setattr("simswarm.runner.outcome.checks.OutcomeChecks.settle", ignored)
     run = simswarm.run(swarm("", "{at: 2s, promote: w1}", cluster=SPEEDUP, until=7))
-    renewals = [one for one in run.trace if one.kind == "node.renewed" and one.node == "w1"]
-    assert [one.get("role") for one in renewals] == ["manager"]
+    renewals = [
+        record for record in run.trace if record.kind == "node.renewed" and record.node == "w1"
+    ]
+    assert [renewal.get("role") for renewal in renewals] == ["manager"]
 
 
-def test_a_node_needs_not_begin_tasks_while_its_engine_stops_old_containers():
+def test_a_node_need_not_start_tasks_while_its_engine_stops_old_containers():
     crash = "{at: 1s, crash: {target: w1, containers: stop}, for: 500ms}"
     text = swarm("replicas: 2", crash, "{at: 5s, scale: {web: 4}}", cluster="node: {boot: 0s}")
     run = simswarm.run(text.replace("  good: {", "  good: {stop: 30s, "))
     assert violations(run, PROMPTNESS) == ""
 
 
-def test_a_session_that_has_lost_a_report_needs_not_be_prompt():
+def test_a_session_that_has_lost_a_report_need_not_be_prompt():
     drop = "{at: 1s, link: {drop: [UpdateTaskStatus]}, for: 500ms}"
     scaling = ("{at: 1s, scale: {web: 5}}", "{at: 3.5s, scale: {web: 9}}")
     assert violations(simswarm.run(swarm("", drop, *scaling)), PROMPTNESS) == ""
 
 
-def test_a_node_needs_not_be_prompt_while_tcp_repeats_a_frame_of_a_past_fault(monkeypatch):
+def test_a_node_need_not_be_prompt_while_tcp_repeats_a_frame_of_a_past_fault(monkeypatch):
     def lost_repeatedly(stream: Stream) -> int:
         return 4 * SECOND if stream.channel is Channel.CONTROL else 0
 
-    monkeypatch.setattr(Stream, "_delay", lost_repeatedly)
+    monkeypatch.setattr(Stream, "_draw_transit_time", lost_repeatedly)
     loss = "{at: 2s, link: {from: m1, to: w1, oneway: true, loss: 30%}, for: 300ms}"
     scaling = ("{at: 2s, scale: {web: 4}}", "{at: 4s, scale: {web: 6}}")
     assert violations(simswarm.run(swarm("", loss, *scaling, until=7)), PROMPTNESS) == ""

@@ -1,4 +1,4 @@
-"""The reference lists every quirk of Docker, and a check excuses each of them."""
+"""The reference lists every quirk of Docker, and some check exempts each of them."""
 
 from __future__ import annotations
 

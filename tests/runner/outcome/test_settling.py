@@ -1,4 +1,4 @@
-"""A swarm settles after its run until no check misses anything."""
+"""After its scenario, a swarm keeps running until no outcome check is pending."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.hunt.raft.run import NOT_RECOVERABLE
-from simswarm.hunt.swarm.failures import outcome_of
+from simswarm.hunt.swarm.failures import summarize_run
 from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
 from simswarm.swarm.base.errors import ScenarioError
@@ -25,7 +25,7 @@ events: [%s]
 class WaitsUntilTen(OutcomeCheck):
     rule = "ten seconds pass"
 
-    def missing(self) -> str:
+    def find_unmet_condition(self) -> str:
         return "it is too early" if self.view.now < 10 * SECOND else ""
 
 
@@ -34,14 +34,14 @@ def one_check(monkeypatch):
     monkeypatch.setattr(checks, "CHECKS", (WaitsUntilTen,))
 
 
-def test_a_run_goes_on_until_nothing_is_missing():
+def test_a_run_continues_until_nothing_is_missing():
     run = simswarm.run(SCENARIO % "{at: 7s, crash: w1, may_fail: true}")
     assert (run.verdict, run.result["simulated_seconds"]) == ("pass", 10)
-    assert run.result["outcome"] == {"settling_began": 5, "not_judged": None, "quirks": []}
+    assert run.result["outcome"] == {"settling_began": 5, "not_evaluated": None, "quirks": []}
     assert run.result["nodes"]["w1"]["up"], "no event fires after the end"
 
 
-def test_what_is_missing_at_the_limit_is_a_violation(monkeypatch):
+def test_a_check_still_pending_at_the_limit_is_a_violation(monkeypatch):
     monkeypatch.setattr(checks, "SETTLING_LIMIT", 2 * SECOND)
     run = simswarm.run(SCENARIO % "")
     [violation] = run.invariants[-1].violations
@@ -50,7 +50,7 @@ def test_what_is_missing_at_the_limit_is_a_violation(monkeypatch):
 
 def test_the_swarm_settles_only_after_its_last_fault():
     run = simswarm.run(SCENARIO % "{at: 1s, pause: w1, for: 20s}")
-    assert (run.result["simulated_seconds"], run.result["outcome"]["not_judged"]) == (21, None)
+    assert (run.result["simulated_seconds"], run.result["outcome"]["not_evaluated"]) == (21, None)
 
 
 @pytest.mark.parametrize(
@@ -62,16 +62,16 @@ def test_the_swarm_settles_only_after_its_last_fault():
         ("clock: {target: m1, jump: 2h}", "the clock of m1 is still wrong at the end"),
         (
             "link: {drop: Assignments}, for: 1s",
-            "a link has dropped Assignments, which nobody sends again",
+            "a link has dropped Assignments, which is never retransmitted",
         ),
     ],
 )
-def test_the_result_says_why_an_end_was_not_judged(fault, reason):
+def test_the_result_says_why_an_end_was_not_evaluated(fault, reason):
     run = simswarm.run(SCENARIO % f"{{at: 1s, {fault}}}")
-    assert run.result["outcome"]["not_judged"] == reason
+    assert run.result["outcome"]["not_evaluated"] == reason
     assert run.verdict == "undecided"
-    assert run.expectations[-1].message == f"the end wasn't judged: {reason}"
-    assert outcome_of(run).to_hunt_outcome().verdict == NOT_RECOVERABLE
+    assert run.expectations[-1].message == f"the final state was not evaluated: {reason}"
+    assert summarize_run(run).to_hunt_outcome().verdict == NOT_RECOVERABLE
 
 
 def test_a_misspelt_key_is_refused_and_not_taken_for_a_note():
@@ -80,10 +80,10 @@ def test_a_misspelt_key_is_refused_and_not_taken_for_a_note():
 
 
 def test_valid_commands_need_the_checks_by_outcome():
-    with pytest.raises(ScenarioError, match="only the checks by outcome"):
+    with pytest.raises(ScenarioError, match="only by the outcome checks"):
         simswarm.run(SCENARIO.replace("x-outcome: checked", "x-commands: valid") % "")
 
 
 def test_a_check_that_breaks_leaves_the_run_undecided(monkeypatch):
-    monkeypatch.setattr(WaitsUntilTen, "missing", lambda self: 1 / 0)
+    monkeypatch.setattr(WaitsUntilTen, "find_unmet_condition", lambda self: 1 / 0)
     assert simswarm.run(SCENARIO % "").verdict == "undecided"

@@ -1,4 +1,4 @@
-"""The checks of tasks and nodes hold on the correct code, and each objects to a planted bug."""
+"""The checks of tasks and nodes pass on the correct code, and each finds a planted bug."""
 
 import pytest
 
@@ -53,7 +53,11 @@ def objections(monkeypatch, scenario, *chosen):
     """Run a scenario with only these checks, and return their messages."""
     monkeypatch.setattr(checks, "CHECKS", chosen)
     monkeypatch.setattr(checks, "SETTLING_LIMIT", 20 * SECOND)
-    found = [one for one in simswarm.run(scenario).invariants if isinstance(one, chosen)]
+    found = [
+        invariant
+        for invariant in simswarm.run(scenario).invariants
+        if isinstance(invariant, chosen)
+    ]
     assert [one.stopped for one in found] == [""] * len(chosen)
     return [violation.message for one in found for violation in one.violations]
 
@@ -77,26 +81,30 @@ def _reject_all(tx, node, rules):
 
 
 BUGS = {
-    "its node should have had it": (CAUSES, NodeDependencies, "_find", _lose_file),
-    "its container exited with 3": (
+    "should have received the secret": (CAUSES, NodeDependencies, "_find_dependency", _lose_file),
+    "container exited with code 3": (
         CAUSES,
-        *_after(task_module, "_exit_text", lambda text: text.replace("3", "1")),
+        *_after(task_module, "_format_exit_error", lambda text: text.replace("3", "1")),
     ),
-    "its node meets them": (CAUSES, enforcers, "tasks_to_reject", _reject_all),
+    "node meets the constraints": (CAUSES, enforcers, "find_tasks_to_reject", _reject_all),
     "has env ()": (
         CONTAINERS,
-        *_after(task_module, "container_config", lambda config: replace(config, env=())),
+        *_after(task_module, "build_container_config", lambda config: replace(config, env=())),
     ),
-    "is killed 0s after SIGTERM": (CONTAINERS, task_module, "stop_grace", lambda _: 0),
+    "is killed 0s after SIGTERM": (CONTAINERS, task_module, "get_stop_grace_period", lambda _: 0),
     "before its health check has passed": (
         CONTAINERS,
-        *(TaskManager, "on_awaits_health", lambda manager, _: manager._interrupt()),
+        *(TaskManager, "on_health_check_pending", lambda manager, _: manager._interrupt_step()),
     ),
     "the container of": (AGREEMENT, TaskManager, "remove", lambda *_, **__: None),
-    "copy of the network": (AGREEMENT, NetworkCopies, "_delete", lambda *_: None),
-    "is not its real one": (
+    "still has the network": (AGREEMENT, NetworkCopies, "_delete_copy", lambda *_: None),
+    "in the store is out of date": (
         AGREEMENT,
-        *_after(SwarmLifecycle, "_description", lambda found: replace(found, engine_labels=A_B)),
+        *_after(
+            SwarmLifecycle,
+            "_build_node_description",
+            lambda found: replace(found, engine_labels=A_B),
+        ),
     ),
 }
 A_B = (("a", "b"),)
@@ -122,7 +130,7 @@ def test_a_difference_must_end_promptly_while_nothing_is_wrong(monkeypatch):
 def test_a_node_may_be_marked_down_after_a_fault(monkeypatch):
     scenario = BUSY + "  - {at: 2s, pause: w1, for: 5s}\n"
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS, AGREEMENT) == []
-    assert any(one.get("to", None) == "down" for one in simswarm.run(scenario).trace)
+    assert any(record.get("to", None) == "down" for record in simswarm.run(scenario).trace)
 
 
 def test_a_container_that_is_created_before_its_node_has_a_session_gets_its_files(monkeypatch):
@@ -142,7 +150,9 @@ events:
   - {at: 4800ms, crash: m1, for: 100ms}
 """
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
-    starts = [one for one in simswarm.run(scenario).trace if one.get("action", None) == "start"]
+    starts = [
+        record for record in simswarm.run(scenario).trace if record.get("action", None) == "start"
+    ]
     assert starts[-1].t > 7 * SECOND
 
 
@@ -150,12 +160,12 @@ def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monk
     crash = "{at: 1s, crash: {target: all, lose: nothing, containers: run}, for: 100ms}"
     scenario = BUSY.replace("{at: 4s, container: {target: web.1, exit: 3}}", crash)
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
-    assert not any(one.get("to", None) == "failed" for one in simswarm.run(scenario).trace)
+    assert not any(record.get("to", None) == "failed" for record in simswarm.run(scenario).trace)
 
 
-def test_a_boot_excuses_no_missing_file_once_the_node_has_it_again(monkeypatch):
+def test_a_boot_exempts_no_missing_file_once_the_node_has_it_again(monkeypatch):
     def lose_at_the_start(manager):
-        manager._fail("starting container failed: unable to get config from config store")
+        manager._fail_task("starting container failed: unable to get config from config store")
 
     scenario = """\
 simswarm: 1
@@ -169,5 +179,5 @@ stack:
   x-simswarm: {files: {config: {a: {base64: "eA=="}}}}
 events: [{at: 1s, crash: m1, for: 100ms}]
 """
-    monkeypatch.setattr(TaskManager, "_run_container", lose_at_the_start)
-    assert "its node should have had it" in "".join(objections(monkeypatch, scenario, CAUSES))
+    monkeypatch.setattr(TaskManager, "_start_container", lose_at_the_start)
+    assert "should have received the secret" in "".join(objections(monkeypatch, scenario, CAUSES))

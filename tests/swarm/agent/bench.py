@@ -1,4 +1,4 @@
-"""An agent's parts on a bench: a world that does nothing by itself."""
+"""A test harness for an agent's components, in which the test supplies every input."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.swarm.agent.logs import LogPublisher
-from simswarm.swarm.base.engine import ContainerPrinted, LogLine, ReadLog
+from simswarm.swarm.base.engine import ContainerLogBatch, LogLine, ReadLog
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import ContainerStatus, Task, TaskState
 from simswarm.swarm.wire.logs import LogOptions, LogSelector, PublishLogs, Subscription
@@ -51,7 +51,7 @@ def test_agt11_lines_are_published_and_the_end_after_the_last_of_them(desk, publ
     publisher.subscribe(wanted(), [with_container("t1"), with_container("t2")])
     desk.drain()
     one, other = desk.commands
-    publisher.on_printed(ContainerPrinted("c-t1", "t1", 7, HELLO))
+    publisher.on_container_output(ContainerLogBatch("c-t1", "t1", 7, HELLO))
     publisher.on_result(one)
     desk.drain()
     assert desk.take() == [PublishLogs("n1", "s1", 7, "t1", HELLO)]
@@ -60,7 +60,7 @@ def test_agt11_lines_are_published_and_the_end_after_the_last_of_them(desk, publ
     assert desk.take() == [PublishLogs("n1", "s1", 7)]
 
 
-def test_a_node_without_matching_containers_says_so_at_once(desk, publisher):
+def test_a_node_without_matching_containers_reports_that_at_once(desk, publisher):
     publisher.subscribe(wanted(), [a_task("t1")])
     desk.drain()
     assert desk.take() == [PublishLogs("n1", "s1", 7)]
@@ -76,16 +76,16 @@ def test_a_followed_task_is_read_once_it_has_a_container(desk, publisher):
     assert desk.take() == []
 
 
-@pytest.mark.parametrize("end", ["unsubscribe", "session_lost"])
+@pytest.mark.parametrize("end", ["unsubscribe", "on_session_lost"])
 def test_without_subscribers_nothing_is_read(desk, publisher, end):
     publisher.subscribe(wanted(follow=True), [with_container("t1")])
     desk.drain()
     (command,) = desk.commands
-    publisher.unsubscribe(7) if end == "unsubscribe" else publisher.session_lost()
+    publisher.unsubscribe(7) if end == "unsubscribe" else publisher.on_session_lost()
     desk.drain()
     assert [cancelled.task for cancelled in desk.cancelled] == ["t1"]
-    assert not publisher.follows
+    assert not publisher.has_follow_subscription
     publisher.on_result(command)
-    publisher.on_printed(ContainerPrinted("c-t1", "t1", 7, HELLO))
+    publisher.on_container_output(ContainerLogBatch("c-t1", "t1", 7, HELLO))
     desk.drain()
     assert desk.take() == []

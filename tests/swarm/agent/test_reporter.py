@@ -1,4 +1,4 @@
-"""Reports: one at a time, the latest of each task, until they are taken."""
+"""Status reports are sent one at a time, the latest per task, until they are acknowledged."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Counter(Desk):
         self.line = Line()
 
     def pump(self, after: int = 0) -> None:
-        self.reporter.send_next(self.line, after)
+        self.reporter.send_next_report(self.line, after)
         self.drain()
         self.reporter.check_invariants()
 
@@ -44,7 +44,7 @@ def test_reports_go_one_at_a_time_in_order():
     desk.pump()
     desk.pump()
     assert updates(desk) == [("t1", S.ACCEPTED)]
-    desk.reporter.accepted(1)
+    desk.reporter.on_accepted(1)
     desk.pump()
     assert updates(desk) == [("t2", S.ACCEPTED)]
 
@@ -55,7 +55,7 @@ def test_only_the_latest_status_of_a_task_waits():
         desk.reporter.put("t1", TaskStatus(state))
     desk.pump()
     assert updates(desk) == [("t1", S.READY)]
-    desk.reporter.accepted(1)
+    desk.reporter.on_accepted(1)
     desk.pump()
     assert updates(desk) == []
 
@@ -67,23 +67,23 @@ def test_report_waits_for_the_write_of_its_status():
     assert [after for _, _, after in desk.sent] == [7]
 
 
-def test_report_under_way_is_sent_again_after_a_lost_session():
+def test_report_in_flight_is_sent_again_after_a_lost_session():
     desk = Counter()
     desk.reporter.put("t1", TaskStatus(S.READY))
     desk.pump()
-    desk.reporter.session_lost()
+    desk.reporter.on_session_lost()
     desk.drain()
     assert REPORT_TIMER not in desk.timers
     desk.pump()
     assert updates(desk) == [("t1", S.READY), ("t1", S.READY)]
 
 
-def test_report_under_way_gives_way_to_a_newer_one():
+def test_report_in_flight_is_superseded_by_a_newer_one():
     desk = Counter()
     desk.reporter.put("t1", TaskStatus(S.READY))
     desk.pump()
     desk.reporter.put("t1", TaskStatus(S.RUNNING))
-    desk.reporter.session_lost()
+    desk.reporter.on_session_lost()
     desk.take()
     desk.pump()
     assert updates(desk) == [("t1", S.RUNNING)]
@@ -97,13 +97,13 @@ def test_nothing_is_sent_without_a_session():
     assert desk.sent == []
 
 
-def test_answer_to_an_earlier_report_is_ignored():
+def test_response_to_an_earlier_report_is_ignored():
     desk = Counter()
     desk.reporter.put("t1", TaskStatus(S.READY))
     desk.pump()
-    desk.reporter.session_lost()
+    desk.reporter.on_session_lost()
     desk.pump()
-    desk.reporter.accepted(1)
+    desk.reporter.on_accepted(1)
     desk.reporter.put("t2", TaskStatus(S.READY))
     desk.take()
     desk.pump()
@@ -148,12 +148,12 @@ def test_agt04_reported_states_never_fall_and_the_last_arrives(events):
             highest = state
             desk.reporter.put("t1", TaskStatus(state))
         elif event == "taken":
-            desk.reporter.accepted(desk.reporter._request)
+            desk.reporter.on_accepted(desk.reporter._request)
         elif event == "lost":
-            desk.reporter.session_lost()
+            desk.reporter.on_session_lost()
         desk.pump()
     for _ in range(3):
-        desk.reporter.accepted(desk.reporter._request)
+        desk.reporter.on_accepted(desk.reporter._request)
         desk.pump()
     seen = [state for _, state in updates(desk)]
     assert seen == sorted(seen)

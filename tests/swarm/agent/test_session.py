@@ -1,4 +1,4 @@
-"""The session against a hand-played dispatcher."""
+"""The agent's session, tested against a scripted dispatcher."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ def test_agt03_further_session_messages_are_passed_on():
     assert len(stage.nodes) == 2
 
 
-def test_no_answer_within_5_seconds_ends_the_opening():
+def test_no_response_within_5_seconds_ends_the_opening():
     stage = Stage()
     stage.fire()
     assert stage.session.phase is Phase.WAITING
@@ -130,7 +130,7 @@ def test_unanswered_heartbeat_ends_the_session_after_5_seconds():
     assert stage.lost == 1
 
 
-def test_backoff_grows_to_8_seconds_and_is_drawn_below():
+def test_backoff_is_random_with_a_limit_that_grows_to_8_seconds():
     stage = Stage()
     limits, backoff = [], 0
     for _ in range(9):
@@ -155,7 +155,7 @@ def test_backoff_is_forgotten_once_registered():
     assert stage.delay < 100 * MILLISECOND
 
 
-def test_own_manager_that_stops_is_asked_once_more_in_vain():
+def test_own_manager_that_stops_gets_one_more_failing_attempt():
     stage = Stage("m2", local="m1")
     stage.register()
     stage.take()
@@ -205,10 +205,10 @@ def test_broken_stream_ends_the_session_of_that_manager_only():
     stage = Stage("m1", "m2")
     stage.register()
     other = {"m1": "m2", "m2": "m1"}[stage.session.target]
-    stage.session.peer_lost(other, Channel.CONTROL)
-    stage.session.peer_lost(stage.session.target, Channel.CONSENSUS)
+    stage.session.on_peer_lost(other, Channel.CONTROL)
+    stage.session.on_peer_lost(stage.session.target, Channel.CONSENSUS)
     assert stage.session.phase is Phase.OPEN
-    stage.session.peer_lost(stage.session.target, Channel.HEARTBEAT)
+    stage.session.on_peer_lost(stage.session.target, Channel.HEARTBEAT)
     assert stage.session.phase is Phase.WAITING
 
 
@@ -283,7 +283,7 @@ def test_changes_before_the_complete_set_are_ignored():
     assert stage.assignments == []
 
 
-def test_node_that_knows_no_manager_keeps_looking():
+def test_node_without_a_known_manager_keeps_looking():
     stage = Stage()
     stage.remotes.keep_only([])
     stage.fire()

@@ -1,10 +1,10 @@
-"""The table of steps, row by row and as a whole."""
+"""The table that maps a task's state and desired state to its next step."""
 
 from __future__ import annotations
 
 import pytest
 
-from simswarm.swarm.agent.task import Step, next_step
+from simswarm.swarm.agent.task import Step, determine_next_step
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.objects import is_terminal
 
@@ -34,16 +34,16 @@ DESIRED = [S.READY, S.RUNNING, S.COMPLETE, S.SHUTDOWN, S.REMOVE]
     ],
 )
 def test_step_follows_from_state_and_desired_state(state, desired, step):
-    assert next_step(state, desired) is step
+    assert determine_next_step(state, desired) is step
 
 
 def test_nothing_is_done_for_a_task_that_has_ended():
     for state in S:
         if is_terminal(state):
-            assert all(next_step(state, desired) is Step.NOTHING for desired in DESIRED)
+            assert all(determine_next_step(state, desired) is Step.NOTHING for desired in DESIRED)
 
 
 def test_task_that_should_run_always_has_a_step_until_it_ends():
     for state in S:
         if not is_terminal(state):
-            assert next_step(state, S.RUNNING) is not Step.NOTHING
+            assert determine_next_step(state, S.RUNNING) is not Step.NOTHING

@@ -1,4 +1,4 @@
-"""One task manager against a hand-driven engine: the life of a task, and every way it can end."""
+"""One task manager against a scripted engine: a task's lifecycle, and every way it can end."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class Shop:
     def has_volumes(self, task) -> bool:
         return True
 
-    def on_unbound(self, task) -> None:
+    def on_running_without_service_binding(self, task) -> None:
         self.unbound = True
 
     def create_networks(self, task) -> str:
@@ -173,7 +173,7 @@ def test_container_is_named_after_service_slot_and_task():
     assert ("com.docker.swarm.task.id", "t1") in create.config.labels
 
 
-def test_task_desired_ready_waits_there_and_then_goes_on():
+def test_task_with_desired_state_ready_waits_and_then_continues():
     shop = Shop(a_task(desired=S.READY))
     shop.answer()
     shop.answer()
@@ -220,7 +220,7 @@ def test_agt09_other_exit_fails_the_task_and_leaves_the_message():
     )
 
 
-def test_cause_of_an_exit_is_told():
+def test_cause_of_an_exit_is_reported():
     shop = Shop().up()
     shop.manager.on_died(137, "OOM")
     assert shop.status.error == "task: non-zero exit (137): OOM"
@@ -258,13 +258,13 @@ def test_container_that_ends_while_starting_fails_with_its_code():
     assert shop.status.state == S.FAILED
 
 
-def test_container_that_ends_well_while_starting_completes():
+def test_container_that_exits_with_0_while_starting_completes():
     shop = Shop().until(StartContainer)
     shop.answer(Failed("task: non-zero exit (0)", exit_code=0))
     assert states(shop)[-2:] == [S.RUNNING, S.COMPLETE]
 
 
-def test_container_that_died_before_its_start_was_told_ends_after_it():
+def test_container_that_died_before_its_start_was_reported_ends_afterwards():
     shop = Shop().until(StartContainer)
     shop.manager.on_died(2, "")
     assert shop.status.state == S.STARTING
@@ -328,7 +328,7 @@ def test_default_grace_period_is_ten_seconds():
     assert shop.asks.grace == 10 * SECOND
 
 
-def test_exit_code_told_after_the_stop_is_added():
+def test_exit_code_reported_after_the_stop_is_added():
     shop = Shop().up()
     shop.want(S.SHUTDOWN)
     shop.wait()
@@ -346,9 +346,9 @@ def test_shutdown_of_a_task_without_container_needs_no_engine():
 
 
 @pytest.mark.parametrize("kind", [PullImage, StartContainer])
-def test_shutdown_gives_up_a_pull_and_a_wait_for_health(kind):
+def test_shutdown_cancels_a_pull_and_a_wait_for_health(kind):
     shop = Shop().until(kind)
-    shop.manager.on_awaits_health(7)
+    shop.manager.on_health_check_pending(7)
     shop.want(S.SHUTDOWN)
     assert shop.wait() == 1 * SECOND
     assert [type(command) for command in shop.cancelled] == [kind]
@@ -388,7 +388,7 @@ def test_agt10_ended_task_is_not_touched_by_shutdown():
 # ── shutdown of a task with names in networks ────────────────────────────────────────────────
 
 
-def test_container_goes_on_for_two_seconds_after_its_task_left_the_names():
+def test_container_keeps_running_for_two_seconds_after_its_task_is_removed_from_dns():
     shop = Shop(a_task(networks=(APPNET,))).up()
     shop.want(S.SHUTDOWN)
     assert shop.wait() == 1 * SECOND
@@ -408,14 +408,14 @@ def test_container_goes_on_for_two_seconds_after_its_task_left_the_names():
         ("bridge", "bridge", False),
     ],
 )
-def test_every_network_has_names_but_the_default_bridge(name, driver, waits):
+def test_every_network_has_dns_names_except_the_default_bridge(name, driver, waits):
     shop = Shop(a_task(networks=(Attachment("net1", name, driver),))).up()
     shop.manager.remove()
     assert (shop.pause == 2 * SECOND) is waits
     assert isinstance(shop.asks, StopContainer) is not waits
 
 
-def test_unhealthy_container_leaves_the_names_before_it_is_stopped():
+def test_unhealthy_container_is_removed_from_dns_before_it_is_stopped():
     shop = Shop(a_task(networks=(APPNET,))).up()
     shop.manager.on_unhealthy()
     assert shop.wait() == 2 * SECOND
@@ -443,7 +443,7 @@ def test_node_that_leaves_removes_its_tasks_at_once():
 @pytest.mark.parametrize("is_updated_first", [False, True])
 def test_repeated_start_neither_waits_for_health_nor_publishes_the_task(is_updated_first):
     shop = Shop(a_task(networks=(APPNET,))).until(StartContainer)
-    steps = [lambda: shop.manager.on_awaits_health(7), shop.renew]
+    steps = [lambda: shop.manager.on_health_check_pending(7), shop.renew]
     for step in reversed(steps) if is_updated_first else steps:
         step()
     assert (shop.status.state, shop.wait()) == (S.STARTING, 1 * SECOND)
@@ -472,7 +472,7 @@ def test_shutdown_follows_a_start_without_a_health_check_at_once():
 
 def test_container_that_exits_before_the_repeated_start_has_been_running():
     shop = Shop().until(StartContainer)
-    shop.manager.on_awaits_health(7)
+    shop.manager.on_health_check_pending(7)
     shop.renew()
     shop.manager.on_died(3, "")
     shop.wait()
@@ -570,7 +570,7 @@ def test_running_task_whose_container_is_lost_has_failed_with_255(found):
 
 
 @pytest.mark.parametrize("state", [S.STARTING, S.RUNNING])
-def test_task_whose_container_was_removed_has_failed_for_the_lack_of_it(state):
+def test_task_whose_container_was_removed_fails_with_a_missing_container_error(state):
     shop = Shop(a_task(state=state), None)
     error = f"No such container: {shop.manager.task.name}"
     assert (shop.status.state, shop.status.error) == (S.FAILED, error)
@@ -688,7 +688,7 @@ def test_state_never_falls_and_one_command_runs_at_a_time(state, desired, found,
             case "renew":
                 shop.renew()
             case "awaits":
-                shop.manager.on_awaits_health(value)
+                shop.manager.on_health_check_pending(value)
             case "wait" if shop.pause is not None:
                 shop.wait()
             case "remove":

@@ -1,4 +1,4 @@
-"""The task database: what a boot recovers, whatever a crash left."""
+"""The task database recovers a consistent state after any crash."""
 
 from __future__ import annotations
 
@@ -66,9 +66,9 @@ def test_token_is_the_newest_write_until_it_is_durable():
     database.put_status("t1", TaskStatus(S.ACCEPTED))
     database.flush()
     second = database.token
-    database.written(first)
+    database.on_written(first)
     assert database.token == second != 0
-    database.written(second)
+    database.on_written(second)
     assert database.token == 0
 
 
@@ -114,7 +114,7 @@ OPERATIONS = st.lists(
 
 
 @given(OPERATIONS, st.integers(0, 200))
-def test_every_prefix_of_the_writes_is_a_state_once_held(operations, cut):
+def test_every_prefix_of_the_writes_recovers_an_earlier_state(operations, cut):
     """A crash at any byte of the last write: the recovered set is one that was current after some
     record, and with nothing cut off it is the newest."""
     desk = Desk()

@@ -1,4 +1,4 @@
-"""Cluster volumes on a node: there before the tasks that use them, and reported when they go."""
+"""A node publishes cluster volumes before their tasks start, and reports their release."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_task_waits_for_its_volume_before_anything_is_pulled():
     assert rig.answer(Failed("not yet")) == MOUNT
     assert rig.status().state == S.PREPARING
     (retry,) = [key for key in rig.timers if key.owner == "volume"]
-    rig.agent.timer(retry)
+    rig.agent.on_timer(retry)
     rig.step()
     assert rig.answer() == MOUNT
     assert list(rig.commands.values()) == [PullImage("web:1", "t1")]
@@ -49,7 +49,7 @@ def test_a_task_waits_for_its_volume_before_anything_is_pulled():
     assert rig.status().state == S.RUNNING
 
 
-def test_a_volume_is_let_go_and_that_is_reported_once():
+def test_a_released_volume_is_reported_once():
     rig = Rig().ready()
     told(rig, HERE)
     rig.answer()
@@ -62,7 +62,7 @@ def test_a_volume_is_let_go_and_that_is_reported_once():
     assert rig.take(VolumesReleased) == []
 
 
-def test_a_node_lets_go_of_a_volume_that_it_does_not_know():
+def test_a_node_releases_a_volume_that_it_does_not_know():
     rig = Rig().ready()
     told(rig, GOING)
     assert rig.answer() == UNMOUNT

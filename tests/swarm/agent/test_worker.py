@@ -1,5 +1,4 @@
-"""The whole agent on a bench: assignments, the engine's list at boot, reports behind writes, and a
-crash at every write."""
+"""The complete agent: assignments, recovery at boot, status reports, and a crash at every write."""
 
 from __future__ import annotations
 
@@ -90,7 +89,7 @@ class Rig(Desk):
         id = min(self.commands)
         command = self.commands.pop(id)
         outcome = outcome or self.perform(command)
-        self.agent.engine_result(EngineResult(id, outcome, self.owners[id]))
+        self.agent.on_engine_result(EngineResult(id, outcome, self.owners[id]))
         self.step()
         return command
 
@@ -125,7 +124,7 @@ class Rig(Desk):
 
     def durable(self) -> None:
         for write in self.writes:
-            self.agent.written(write.token)
+            self.agent.on_written(write.token)
 
     def accept_all(self) -> list[tuple[str, TaskStatus]]:
         """Answer reports until none is under way."""
@@ -172,7 +171,7 @@ def test_list_that_fails_is_asked_for_again_after_a_second():
     rig.answer(Failed("engine not up"))
     (key,) = [key for key in rig.timers if key.name == "list"]
     assert rig.timers[key] == rig.out.now.mono + 1 * SECOND
-    rig.agent.timer(key)
+    rig.agent.on_timer(key)
     rig.step()
     assert list(rig.commands.values()) == [ListContainers()]
 
@@ -191,14 +190,14 @@ def test_lost_containers_fail_their_tasks_after_a_reboot():
     assert status.container == ContainerStatus("c-t1", 7, 255)
 
 
-def test_running_container_goes_on_after_a_reboot():
+def test_running_container_continues_after_a_reboot():
     rig = Rig().ready()
     rig.assign(INCREMENTAL, a_task())
     rig.work()
     again = Rig(rig.image(), rig.containers, boot=2)
     again.work()
     assert again.status().state == S.RUNNING
-    again.agent.engine_event(ContainerDied("c-t1", "t1", 1))
+    again.agent.on_engine_event(ContainerDied("c-t1", "t1", 1))
     again.step()
     assert again.status().state == S.FAILED
 
@@ -209,7 +208,7 @@ def test_own_status_wins_over_the_managers_older_one():
     rig.work()
     rig.agent.session.close("test")
     rig.step()
-    rig.agent.timer(next(key for key in rig.timers if key.name == "session"))
+    rig.agent.on_timer(next(key for key in rig.timers if key.name == "session"))
     rig.step()
     rig.register()
     rig.assign(COMPLETE, a_task(state=S.ASSIGNED))
@@ -217,7 +216,7 @@ def test_own_status_wins_over_the_managers_older_one():
     assert rig.commands == {}
 
 
-def test_container_that_no_task_knows_is_removed_with_the_first_complete_set():
+def test_container_without_a_task_is_removed_with_the_first_complete_set():
     rig = Rig(containers={"t9": ContainerInfo("c9", "t9", True)})
     rig.answer()
     rig.register()
@@ -228,7 +227,7 @@ def test_container_that_no_task_knows_is_removed_with_the_first_complete_set():
     assert len(rig.commands) == 1
 
 
-def test_task_whose_database_was_lost_takes_up_its_container_again():
+def test_task_whose_database_was_lost_adopts_its_container():
     running = TaskStatus(S.RUNNING, 1, "started", "", ContainerStatus("c1", 7))
     rig = Rig(containers={"t1": ContainerInfo("c1", "t1", True)})
     rig.answer()
@@ -296,8 +295,8 @@ def test_event_of_another_container_is_ignored():
     rig = Rig().ready()
     rig.assign(INCREMENTAL, a_task())
     rig.work()
-    rig.agent.engine_event(ContainerDied("other", "t1", 1))
-    rig.agent.engine_event(ContainerDied("c-t9", "t9", 1))
+    rig.agent.on_engine_event(ContainerDied("other", "t1", 1))
+    rig.agent.on_engine_event(ContainerDied("c-t9", "t9", 1))
     rig.step()
     assert rig.status().state == S.RUNNING
 
@@ -309,7 +308,7 @@ def test_temporary_failure_is_tried_again_after_a_second():
     rig.answer(Failed("busy", temporary=True))
     (key,) = [key for key in rig.timers if key.owner == "task"]
     assert rig.timers[key] == rig.out.now.mono + 1 * SECOND
-    rig.agent.timer(key)
+    rig.agent.on_timer(key)
     rig.step()
     rig.work()
     assert rig.status().state == S.RUNNING
@@ -318,7 +317,7 @@ def test_temporary_failure_is_tried_again_after_a_second():
 # ── reports ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_report_leaves_behind_the_write_of_its_status():
+def test_report_is_sent_after_the_write_of_its_status():
     rig = Rig().ready()
     rig.agent.deliver("m1", Assignments("s1", INCREMENTAL, "1", "2", (AssignTask(a_task()),)))
     effects = rig.drain()
@@ -346,17 +345,17 @@ def test_all_tasks_are_reported_after_each_registration():
     rig.work()
     rig.accept_all()
     rig.agent.session.close("test")
-    rig.agent.timer(next(key for key in rig.timers if key.name == "session"))
+    rig.agent.on_timer(next(key for key in rig.timers if key.name == "session"))
     rig.step()
     rig.take()
     rig.register()
     assert [id for id, _ in rig.accept_all()] == ["t1", "t2"]
 
 
-def test_report_without_answer_ends_the_session():
+def test_report_without_response_ends_the_session():
     rig = Rig().ready()
     rig.assign(INCREMENTAL, a_task())
-    rig.agent.timer(next(key for key in rig.timers if key.name == "report"))
+    rig.agent.on_timer(next(key for key in rig.timers if key.name == "report"))
     rig.step()
     assert rig.agent.session.phase.name == "WAITING"
     assert not [key for key in rig.timers if key.name == "report"]
@@ -368,7 +367,7 @@ def test_status_of_a_removed_task_is_not_reported():
     rig.work()
     rig.accept_all()
     rig.assign(INCREMENTAL, RemoveTask("t1"))
-    rig.agent.engine_event(ContainerDied("c-t1", "t1", 0))
+    rig.agent.on_engine_event(ContainerDied("c-t1", "t1", 0))
     rig.step()
     rig.work()
     assert rig.accept_all() == []
@@ -387,15 +386,15 @@ def test_agt03_managers_that_are_not_listed_are_forgotten():
 
 def test_agt02_changed_description_is_registered_with_a_new_session():
     rig = Rig().ready()
-    rig.agent.describe(NodeDescription("w1", engine_version="24.0"))
+    rig.agent.update_description(NodeDescription("w1", engine_version="24.0"))
     rig.step()
-    rig.agent.timer(next(key for key in rig.timers if key.name == "session"))
+    rig.agent.on_timer(next(key for key in rig.timers if key.name == "session"))
     rig.step()
     (opened,) = rig.take(OpenSession)
     assert (opened.session_id, opened.description.engine_version) == ("s1", "24.0")
 
 
-def test_tasks_go_on_without_any_manager():
+def test_tasks_continue_without_any_manager():
     rig = Rig().ready()
     rig.assign(INCREMENTAL, a_task())
     rig.agent.session.close("gone")
@@ -409,9 +408,9 @@ def test_agt01_stopped_agent_does_nothing_more():
     rig.assign(INCREMENTAL, a_task())
     rig.agent.shutdown()
     rig.take()
-    rig.agent.engine_event(ContainerDied("c-t1", "t1", 1))
+    rig.agent.on_engine_event(ContainerDied("c-t1", "t1", 1))
     rig.agent.deliver("m1", Assignments("s1", COMPLETE, "", "1", ()))
-    rig.agent.timer(next(key for key in rig.timers if key.name == "session"))
+    rig.agent.on_timer(next(key for key in rig.timers if key.name == "session"))
     assert rig.drain() == []
 
 
@@ -426,7 +425,7 @@ def life(rig: Rig) -> None:
     rig.assign(INCREMENTAL, replace(a_task("t1"), desired_state=S.SHUTDOWN))
     rig.work()
     rig.containers["t2"] = ContainerInfo("c-t2", "t2", False, 1)
-    rig.agent.engine_event(ContainerDied("c-t2", "t2", 1))
+    rig.agent.on_engine_event(ContainerDied("c-t2", "t2", 1))
     rig.step()
     rig.assign(INCREMENTAL, RemoveTask("t1"))
     rig.work()

@@ -39,13 +39,13 @@ def test_durations_are_read(text, span):
 @pytest.mark.parametrize(
     "text", ["", "5", "s", "5 s", "-5s", "5x", "1h30", "5s!", "1..5s", ".5s", "5.s", "٣s", "1e3s"]
 )
-def test_what_is_no_duration_is_refused(text):
+def test_an_invalid_duration_is_refused(text):
     with pytest.raises(ValueError, match="a duration needs a unit"):
         parse_duration(text)
 
 
 @given(st.integers(0, 10**20))
-def test_what_is_printed_reads_back_exactly(span):
+def test_a_formatted_duration_round_trips_exactly(span):
     assert parse_duration(format_duration(span)) == span
 
 

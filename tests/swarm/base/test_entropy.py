@@ -1,4 +1,4 @@
-"""Chance is repeatable, independent by name, uniform, and copied with its state."""
+"""Random streams are reproducible, independent by name, uniform, and copied with their state."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 from simswarm.swarm.base.entropy import Entropy
 
 
-def test_draws_are_the_same_for_ever():
-    """Golden: a change here changes every run of every seed (raise the engine number)."""
+def test_draws_match_their_pinned_values():
+    """Golden: a change here changes every run of every seed (raise the model version)."""
     entropy = Entropy(1).fork("raft").fork("election")
     assert [entropy.integer(10, 19) for _ in range(8)] == [10, 16, 14, 11, 15, 15, 17, 14]
     assert entropy.bytes(4).hex() == "42e43513"
 
 
-def test_the_same_path_gives_the_same_stream_and_another_another():
+def test_streams_are_equal_only_for_equal_paths():
     draws = {name: [Entropy(7).fork(name).integer(0, 10**9) for _ in range(2)] for name in "abc"}
     assert all(first == second for first, second in draws.values())
     assert len({first for first, _ in draws.values()}) == 3
@@ -55,13 +55,13 @@ def test_a_shuffle_is_a_permutation_and_every_place_can_be_reached():
     assert all(100 < count < 200 for count in firsts.values())
 
 
-def test_a_copy_goes_its_own_way_from_the_same_place():
+def test_a_copy_continues_independently_from_the_same_state():
     entropy = Entropy(1)
     entropy.integer(0, 9)
     copy = deepcopy(entropy)
     assert [copy.integer(0, 99) for _ in range(5)] == [entropy.integer(0, 99) for _ in range(5)]
 
 
-def test_no_bytes_are_no_draw():
+def test_zero_bytes_consume_no_randomness():
     assert Entropy(1).bytes(0) == b""
     assert len(Entropy(1).bytes(17)) == 17

@@ -39,7 +39,7 @@ VALUE = {
         ("{{with $s := .Spec}}{{$s.Name}}{{end}}", "web"),
     ],
 )
-def test_what_go_makes_of_it(template, text):
+def test_templates_render_as_in_go(template, text):
     assert render(template, VALUE) == text
 
 
@@ -60,7 +60,7 @@ def test_what_go_makes_of_it(template, text):
         ("{{index .Ports " + "9" * 5_000 + "}}", "integer overflow"),
     ],
 )
-def test_what_is_refused(template, words):
+def test_invalid_input_is_refused(template, words):
     with pytest.raises(BadTemplate) as raised:
         render(template, VALUE)
     assert words in raised.value.message
@@ -76,7 +76,7 @@ PIECES = st.sampled_from(
 
 
 @given(st.one_of(st.text(max_size=30), st.lists(PIECES, max_size=12).map("".join)))
-def test_any_template_is_carried_out_or_refused(template):
+def test_any_template_is_rendered_or_refused(template):
     try:
         said = render(template, VALUE)
     except (BadTemplate, Unsupported) as refusal:

@@ -1,4 +1,4 @@
-"""Object ids are swarmkit's."""
+"""Object ids have swarmkit's format."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""Numbers in texts are read up to a limit, however long the text is."""
+"""Numbers are parsed up to a limit, however long the string is."""
 
 from __future__ import annotations
 
 import pytest
 
-from simswarm.swarm.base.numerals import whole_number
+from simswarm.swarm.base.numerals import parse_unsigned
 
 
 @pytest.mark.parametrize(
@@ -15,4 +15,4 @@ from simswarm.swarm.base.numerals import whole_number
     ],
 )
 def test_digits_within_the_limit_are_a_number(text, number):
-    assert whole_number(text, 24) == number
+    assert parse_unsigned(text, 24) == number

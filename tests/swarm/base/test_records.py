@@ -1,4 +1,4 @@
-"""Files of records: whole ones come back, torn ends are cut, damage is refused."""
+"""Record files: complete records read back, torn tails are truncated, corruption is refused."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ payloads = st.lists(st.binary(max_size=40), max_size=8).map(tuple)
 
 
 @given(payloads)
-def test_what_was_written_comes_back(records):
+def test_written_records_read_back(records):
     recovered = recover(frame_file(records), "f")
     assert (recovered.records, recovered.torn_bytes) == (records, 0)
 
@@ -23,7 +23,7 @@ def test_an_empty_file_holds_nothing():
     assert recover(HEADER, "f").records == ()
 
 
-def test_appending_is_framing():
+def test_appending_equals_concatenating_frames():
     assert frame_file((b"a", b"bc")) == frame_file((b"a",)) + frame(b"bc")
 
 

@@ -1,26 +1,35 @@
-"""A record is one JSON object; what two leaders recorded is kept once."""
+"""Trace records are serialized as JSON objects, and deduplicated across leaders."""
 
 from __future__ import annotations
 
 import json
 
-from simswarm.swarm.base.trace import DuplicateFilter, record_of
+from simswarm.swarm.base.trace import DuplicateFilter, create_trace_record
 
 
 def test_a_record_prints_its_time_with_nine_digits_and_its_fields_in_order():
-    record = record_of(12_345_678_901, "m1", "raft.role", (("role", "leader"), ("leader", None)))
+    record = create_trace_record(
+        12_345_678_901, "m1", "raft.role", (("role", "leader"), ("leader", None))
+    )
     assert record.line() == (
         b'{"t":12.345678901,"node":"m1","kind":"raft.role","role":"leader","leader":null}'
     )
 
 
 def test_times_before_the_swarm_was_up_are_negative():
-    assert record_of(-1, "", "event", ()).line() == b'{"t":-0.000000001,"node":"","kind":"event"}'
-    assert record_of(-1_500_000_000, "", "event", ()).line().startswith(b'{"t":-1.500000000,')
+    assert (
+        create_trace_record(-1, "", "event", ()).line()
+        == b'{"t":-0.000000001,"node":"","kind":"event"}'
+    )
+    assert (
+        create_trace_record(-1_500_000_000, "", "event", ())
+        .line()
+        .startswith(b'{"t":-1.500000000,')
+    )
 
 
 def test_names_with_quotes_stay_json():
-    record = record_of(0, 'm"1', "event", (("targets", ("b\n", "ü")),))
+    record = create_trace_record(0, 'm"1', "event", (("targets", ("b\n", "ü")),))
     assert json.loads(record.line()) == {
         "t": 0,
         "node": 'm"1',
@@ -30,7 +39,7 @@ def test_names_with_quotes_stay_json():
 
 
 def test_fields_are_looked_up_by_name():
-    record = record_of(0, "m1", "event", (("id", 0),))
+    record = create_trace_record(0, "m1", "event", (("id", 0),))
     assert (record.get("id"), record.get("text"), record.get("text", 5)) == (0, None, 5)
 
 

@@ -6,13 +6,13 @@ import pytest
 
 from simswarm.runner.results.run import Trace
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 from simswarm.swarm.base.trace_schema import FIELDS, SCHEMA, TraceSchemaError
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.recorder import Recorder
 from tools.trace_format import PAGE, update_tables
 
-ELECTED = record_of(0, "m1", "raft.role", (("role", "leader"),))
+ELECTED = create_trace_record(0, "m1", "raft.role", (("role", "leader"),))
 
 
 def test_the_documented_tables_are_current():
@@ -82,5 +82,5 @@ def test_a_filter_may_match_a_kind_that_did_not_occur():
 def test_a_filter_for_an_unknown_node_is_refused():
     trace = Trace([ELECTED])
     assert trace.records("task.state", node="m1") == []
-    with pytest.raises(NotFound, match="no node 'm9'; its nodes: m1"):
+    with pytest.raises(NotFound, match="no node 'm9'; available nodes: m1"):
         trace.records("raft.role", node="m9")

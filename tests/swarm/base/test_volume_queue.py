@@ -16,10 +16,10 @@ class Client(Desk):
         self.queue = VolumeQueue(self.out, "test", 3, self)
         self.told = []
 
-    def volume_commands(self, id):
+    def get_volume_commands(self, id):
         return [CallVolumePlugin("p", "publish", id, letter) for letter in id]
 
-    def on_answers(self, id, answers):
+    def on_results(self, id, answers):
         failed = [outcome.error for _, outcome in answers if isinstance(outcome, Failed)]
         self.told.append((id, failed))
         self.queue.done(failed=bool(failed))
@@ -46,7 +46,7 @@ class Client(Desk):
         return span
 
 
-def test_one_command_at_a_time_in_the_order_of_their_coming():
+def test_commands_run_one_at_a_time_in_arrival_order():
     client = Client()
     client.put("ab", "c")
     assert [client.answer().node for _ in "abc"] == ["a", "b", "c"]
@@ -54,7 +54,7 @@ def test_one_command_at_a_time_in_the_order_of_their_coming():
     assert (client.commands, client.timers) == ({}, {})
 
 
-def test_what_fails_is_tried_ever_more_rarely():
+def test_failures_are_retried_with_backoff():
     client = Client()
     client.put("a")
     rests = []
@@ -65,7 +65,7 @@ def test_what_fails_is_tried_ever_more_rarely():
     assert rests[-1] == 10 * MINUTE
 
 
-def test_news_begins_the_attempts_afresh():
+def test_a_new_request_resets_the_backoff():
     client = Client()
     client.put("a")
     client.answer(Failed("no"))
@@ -85,7 +85,7 @@ def test_a_volume_that_takes_too_long_makes_way_for_the_next():
     assert client.answer().node == "d"
 
 
-def test_nothing_is_done_after_the_end():
+def test_nothing_runs_after_the_queue_has_stopped():
     client = Client()
     client.put("a")
     client.answer(Failed("no"))

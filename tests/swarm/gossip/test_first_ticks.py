@@ -40,12 +40,12 @@ def joined(seed, size=3):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_syncs_and_rejoins_come_whole_intervals_after_the_join(seed):
+def test_syncs_and_rejoins_come_full_intervals_after_the_join(seed):
     group = joined(seed)
     assert (group.syncs, group.joins) == ([30, 60, 90], [60])
 
 
-def test_the_first_exchange_comes_after_a_random_sleep_and_a_whole_interval():
+def test_the_first_exchange_comes_after_a_random_sleep_and_a_full_interval():
     exchanges = [joined(seed).exchanges for seed in range(12)]
     firsts = sorted(times[0] for times in exchanges)
     assert 30 < firsts[0] < 40 < 50 < firsts[-1] <= 60

@@ -17,9 +17,9 @@ from simswarm.worlds.sim.gossip_group import GossipGroup
 
 DATA = Path(__file__).resolve().parents[2] / "data" / "vectors" / "gossip-figures.json"
 FIGURES = {
-    (one["what"], one["nodes"]): one
-    for one in json.loads(DATA.read_text())["figures"]
-    if one["clock"] == "simulated"
+    (figure["what"], figure["nodes"]): figure
+    for figure in json.loads(DATA.read_text())["figures"]
+    if figure["clock"] == "simulated"
 }
 SIGMAS = 2.8
 """Samples of one distribution differ by more in fewer than one of 200 cases."""
@@ -30,7 +30,7 @@ def create(group: GossipGroup, node: str, key: str) -> list[float]:
     began = group.now
     group.create(node, key)
     group.run(4 * SECOND)
-    return [(news.at - began) / SECOND for news in group.entry_news if news.key == key]
+    return [(news.at - began) / SECOND for news in group.entry_changes if news.key == key]
 
 
 def lose(group: GossipGroup, node: str) -> list[float]:
@@ -38,7 +38,7 @@ def lose(group: GossipGroup, node: str) -> list[float]:
     began = group.now
     group.stop(node)
     group.run(40 * SECOND)
-    deaths = [news for news in group.member_news if news.state is MemberState.DEAD]
+    deaths = [news for news in group.member_changes if news.state is MemberState.DEAD]
     return [(news.at - began) / SECOND for news in deaths if news.member == node]
 
 
@@ -101,7 +101,7 @@ class GroupWithCutLink(GossipGroup):
 def test_indirect_pings_prevent_suspicions_across_a_single_cut_link(relays, suspected):
     group = GroupWithCutLink(4, "cut link", tuning=Tuning(indirect_checks=relays))
     group.run(30 * SECOND)
-    accusations = [news for news in group.member_news if news.state is not MemberState.ALIVE]
+    accusations = [news for news in group.member_changes if news.state is not MemberState.ALIVE]
     assert {news.member for news in accusations} == suspected
 
 
@@ -130,11 +130,11 @@ def test_tcp_keeps_members_alive_and_tables_equal_if_all_datagrams_are_lost():
     group = GossipGroup(5, 1, loss=1.0)
     assert len(create(group, "n0", "key")) < 4
     group.run(120 * SECOND)
-    assert len(group.entry_news) == 4
-    assert group.member_news == []
+    assert len(group.entry_changes) == 4
+    assert group.member_changes == []
 
 
-def test_only_a_repeated_table_event_is_no_news():
+def test_only_a_repeated_table_event_is_ignored():
     node = GossipGroup(3, 1).nodes["n0"]
     packet = Packet("n1", (TableEvent(Change.CREATE, "n1", "net", "table", "key", "value", 1),))
     assert [node.receive("n1", packet, 0) for _ in range(2)] == [True, False]

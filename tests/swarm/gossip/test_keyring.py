@@ -1,4 +1,4 @@
-"""Nodes understand each other as long as they are at most one rotation of keys apart."""
+"""Nodes can communicate as long as they are at most one key rotation apart."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_the_primary_key_must_be_installed_and_cannot_be_removed():
     assert (ring.primary, ring.installed) == (8, [8])
 
 
-def test_only_a_node_without_keys_reads_messages_in_clear():
+def test_only_a_node_without_keys_reads_plaintext_messages():
     assert [KeyRing().can_read(key) for key in (NO_KEY, 2)] == [True, False]
     assert [ring_after(0).can_read(key) for key in (NO_KEY, 2)] == [False, True]
 
@@ -55,8 +55,8 @@ def test_a_node_is_cut_off_if_it_is_two_rotations_behind(behind, informed, dead)
         node.keys = ring_after(0) if name == "n3" else ring_after(*range(behind + 1))
     group.create("n0", "key")
     group.run(70 * SECOND)
-    assert len(group.entry_news) == informed
-    deaths = [news for news in group.member_news if news.state is MemberState.DEAD]
+    assert len(group.entry_changes) == informed
+    deaths = [news for news in group.member_changes if news.state is MemberState.DEAD]
     assert len(deaths) == dead
     assert all("n3" in (news.node, news.member) for news in deaths)
 

@@ -1,6 +1,7 @@
-"""Members of a Raft group without a swarm: consensus with a list behind it, on disks in clear.
+"""A Raft group without a swarm, with a list as its state machine and unencrypted disks.
 
-Writes end and messages pass at once, in order; who is down loses what is sent to it.
+Writes complete and messages are delivered immediately and in order. Messages to a member that is
+down are lost.
 """
 
 from __future__ import annotations
@@ -135,10 +136,10 @@ class Band:
         player.items, player.index, player.halted = [], 0, ""
         player.out = Outbox(codec.encode, Now(self.now, self.now))
         options = dict(self.settings)
-        founders = tuple(self.member(one) for one in self.founders)
+        founders = tuple(self.member(founder) for founder in self.founders)
         config = RaftConfig(
             player.member.raft_id,
-            tuple(one.raft_id for one in founders),
+            tuple(founder.raft_id for founder in founders),
             dynamic=options.pop("dynamic"),
             **self.raft,
         )
@@ -187,7 +188,7 @@ class Band:
         else:
             player.files.setdefault(write.file, []).extend(write.records)
         if player.consensus is not None:
-            player.consensus.written(Written(write.token, None, write.owner))
+            player.consensus.on_write_completed(Written(write.token, None, write.owner))
             self.finish(player)
 
     def settle(self) -> None:

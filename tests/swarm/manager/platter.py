@@ -1,4 +1,4 @@
-"""A disk by hand: writes wait in order; each file's bytes are what is durable."""
+"""A manually driven disk: writes are queued in order, and files hold only durable bytes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever a client asks, the control API answers once: with a result, or with a refusal."""
+"""The control API responds exactly once to any request, with a result or a refusal."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Client:
         self.answered: list[Result] = []
         self.api = ControlApi(self.bench.store, self.bench.entropy, self, self)
 
-    def answer(self, ticket: CallerRef, result: Result) -> None:
+    def respond(self, ticket: CallerRef, result: Result) -> None:
         self.answered.append(result)
 
     @property
@@ -49,7 +49,7 @@ class Client:
 @pytest.mark.parametrize("kind", members(Request), ids=lambda kind: kind.__name__)
 @settings(max_examples=40)
 @given(data=st.data())
-def test_any_request_has_one_answer(kind, data):
+def test_any_request_has_one_response(kind, data):
     client = Client()
     for _ in range(3):
         result = client.ask(data.draw(values(kind)))

@@ -1,4 +1,4 @@
-"""Calls find the leader, wait for one, or end as swarmkit's do."""
+"""API calls are forwarded to the leader, wait for one, or fail as in swarmkit."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_a_call_made_as_the_leader_crashes_is_carried_out_by_the_next_one():
     assert isinstance(trio["m3"].replies[read], ServiceList)
 
 
-def test_a_call_under_way_to_a_leader_that_crashes_is_asked_again():
+def test_a_call_in_flight_to_a_leader_that_crashes_is_asked_again():
     trio = Trio()
     number = trio.call("m2", create())
     trio.crash("m1")
@@ -74,14 +74,14 @@ def test_a_call_under_way_to_a_leader_that_crashes_is_asked_again():
     assert isinstance(trio["m2"].replies[number], ServiceResult)
 
 
-def test_a_call_under_way_to_a_leader_that_falls_silent_ends_at_its_deadline():
+def test_a_call_in_flight_to_a_leader_that_falls_silent_ends_at_its_deadline():
     trio = Trio()
     trio.advance(5 * SECOND)
     others = ("m2", "m3")
     trio.cut.update({("m1", other) for other in others} | {(other, "m1") for other in others})
     number = trio.call("m2", create())
     for channel in (Channel.CONTROL, Channel.HEARTBEAT):  # as simulated links do after 5 s
-        trio.step("m2", lambda m, c=channel: m.peer_lost("m1", c))
+        trio.step("m2", lambda m, c=channel: m.on_peer_lost("m1", c))
     trio.advance(19_999_999_999)
     assert not trio["m2"].replies
     assert any(trio.manager(other).is_leader for other in others)
@@ -90,7 +90,7 @@ def test_a_call_under_way_to_a_leader_that_falls_silent_ends_at_its_deadline():
     assert not trio.manager("m2").store.find(Service)
 
 
-def test_a_call_that_waits_is_refused_after_20_seconds_not_for_want_of_a_leader():
+def test_a_waiting_call_times_out_after_20_seconds_without_a_no_leader_error():
     trio = leaderless()
     number = trio.call("m1", create())
     trio.advance(19_999_999_999)
@@ -99,7 +99,7 @@ def test_a_call_that_waits_is_refused_after_20_seconds_not_for_want_of_a_leader(
     assert trio["m1"].replies[number] == DEADLINE
 
 
-def test_mgr04_a_call_that_comes_when_nobody_has_led_for_long_is_refused_at_once():
+def test_mgr04_a_call_after_a_long_leaderless_period_is_refused_at_once():
     trio = leaderless()
     trio.advance(12 * SECOND)
     assert trio.ask("m1", create()) == CallFailed("unknown", NO_LEADER_TEXT)
@@ -139,24 +139,24 @@ def test_a_write_that_cannot_commit_ends_at_the_deadline_on_the_leader_too():
     assert isinstance(trio["m1"].replies[number], CallFailed)
 
 
-def test_a_cancelled_call_gets_no_answer_and_no_timer_stumbles_over_it():
+def test_a_cancelled_call_gets_no_response_and_breaks_no_timer():
     trio = leaderless()
     first, second = trio.call("m1", create("a")), trio.call("m1", create("b"))
-    trio.step("m1", lambda m: m.call_cancelled(first))
+    trio.step("m1", lambda m: m.on_call_cancelled(first))
     trio.advance(25 * SECOND)
     assert trio["m1"].replies == {second: DEADLINE}
 
 
-def test_a_cancelled_call_of_a_follower_is_carried_out_in_silence():
+def test_a_cancelled_call_of_a_follower_is_executed_without_a_response():
     trio = Trio()
     number = trio.call("m2", create())
-    trio.step("m2", lambda m: m.call_cancelled(number))
+    trio.step("m2", lambda m: m.on_call_cancelled(number))
     trio.settle()
     assert trio["m2"].replies == {}
     assert len(trio.manager("m1").store.find(Service)) == 1
 
 
-def test_what_was_passed_on_is_not_passed_on_again():
+def test_a_forwarded_call_is_not_forwarded_again():
     trio = Trio()
     trio.sent.clear()
     trio.message("m3", "m2", PASSED_ON)
@@ -164,7 +164,7 @@ def test_what_was_passed_on_is_not_passed_on_again():
     assert answers_of(trio, "m2") == [("m3", CallFailed("resource exhausted", text))]
 
 
-def test_a_manager_that_is_no_leader_yet_keeps_a_call_until_it_is():
+def test_a_manager_holds_a_call_until_it_becomes_leader():
     trio = leaderless()
     trio.message("m3", "m1", PASSED_ON)
     trio.cut.clear()
@@ -181,10 +181,10 @@ def test_a_manager_that_is_no_leader_yet_keeps_a_call_until_it_is():
     "gone",
     [
         lambda trio: trio.message("m3", "m1", ForgetCall(7)),
-        lambda trio: trio.step("m1", lambda m: m.peer_lost("m3", Channel.CALLS)),
+        lambda trio: trio.step("m1", lambda m: m.on_peer_lost("m3", Channel.CALLS)),
     ],
 )
-def test_a_call_that_its_manager_gave_up_is_not_carried_out_later(gone):
+def test_a_call_that_its_manager_abandoned_is_not_executed_later(gone):
     trio = leaderless()
     trio.message("m3", "m1", PASSED_ON)
     gone(trio)
@@ -206,7 +206,7 @@ def test_only_the_manager_that_was_asked_can_answer():
     assert trio["m2"].replies == {number: CallFailed("unknown", "no")}
 
 
-def test_only_managers_pass_calls_on():
+def test_only_managers_forward_calls():
     trio = Trio()
     trio.sent.clear()
     trio.message("w1", "m1", ForwardCall(7, Identity("client"), codec.encode(create())))
@@ -214,9 +214,9 @@ def test_only_managers_pass_calls_on():
 
 
 @pytest.mark.parametrize("frame", [b"", b"\x01\x01\x99", codec.encode(Heartbeat("n", "s"))])
-def test_what_is_no_request_is_refused(frame):
+def test_an_invalid_request_is_refused(frame):
     trio = Trio()
-    trio.step("m2", lambda m: m.call(Call(1, Identity("client"), frame)))
+    trio.step("m2", lambda m: m.on_client_call(Call(1, Identity("client"), frame)))
     trio.settle()
     answer = trio["m2"].replies[1]
     assert isinstance(answer, CallFailed)
@@ -256,22 +256,22 @@ def test_a_broken_stream_of_another_kind_leaves_calls_alone():
     trio = Trio()
     trio.call("m2", create())
     sent = len([s for _, s in trio.sent if isinstance(codec.decode(s.frame), ForwardCall)])
-    trio.step("m2", lambda m: m.peer_lost("m1", Channel.BULK))
-    trio.step("m2", lambda m: m.peer_lost("m3", Channel.CALLS))
+    trio.step("m2", lambda m: m.on_peer_lost("m1", Channel.BULK))
+    trio.step("m2", lambda m: m.on_peer_lost("m3", Channel.CALLS))
     trio.wire.clear()
     trio.advance(1 * SECOND)
     again = len([s for _, s in trio.sent if isinstance(codec.decode(s.frame), ForwardCall)])
     assert again == sent
 
 
-def test_a_stopping_manager_tells_its_clients():
+def test_a_stopping_manager_notifies_its_clients():
     trio = leaderless()
     number = trio.call("m1", create())
     trio.step("m1", lambda m: m.shutdown())
     assert trio["m1"].replies[number] == CallFailed("unavailable", "the manager is shutting down")
 
 
-def test_mgr03_two_of_three_elect_and_write_on():
+def test_mgr03_two_of_three_managers_elect_a_leader_and_keep_writing():
     for lost in ("m1", "m2"):
         trio = Trio()
         trio.advance(5 * SECOND)

@@ -1,4 +1,4 @@
-"""A snapshot arrives as it was sent, or not at all, whatever becomes of its chunks."""
+"""A snapshot arrives intact or not at all, even if chunks are lost, duplicated or reordered."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def message(data: bytes, *, index: int = 9, term: int = 3, source: int = 1) -> I
 
 
 def arrived(receiver: SnapshotReceiver, chunks) -> list[InstallSnapshot | None]:
-    whole = [receiver.take(chunk) for chunk in chunks]
+    whole = [receiver.add_chunk(chunk) for chunk in chunks]
     return [one.message() for one in whole if one is not None]
 
 

@@ -21,8 +21,13 @@ from simswarm.swarm.model.objects import (
     TLSInfo,
 )
 from simswarm.swarm.model.specs import ClusterSpec, ExternalCA, NodeRole, NodeSpec
-from simswarm.swarm.pki.certificates import create_root, cross_sign, key_id, root_of
-from simswarm.swarm.pki.keys import key_pem, new_private_key
+from simswarm.swarm.pki.certificates import (
+    create_root,
+    cross_sign,
+    key_id,
+    parse_single_certificate,
+)
+from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
 from simswarm.swarm.store import Store
 from simswarm.swarm.wire import codec
 from tests.swarm.manager.dispatcher.bench import Committer, Seed
@@ -36,7 +41,7 @@ PAST = create_root(CHANCE, WALL - 21 * YEAR)
 
 
 def wish(certificate: bytes = b"", key: bytes = b"", force: int = 5) -> ClusterSpec:
-    pem = key_pem(key) if key else b""
+    pem = encode_key_pem(key) if key else b""
     return ClusterSpec(signing_certificate=certificate, signing_key=pem, force_rotation=force)
 
 
@@ -51,16 +56,18 @@ def ugly(pem: bytes) -> bytes:
     return b"\n\t  " + pem.replace(b"\n", b"\r\n") + b"  \t"
 
 
-def test_api17_another_root_is_begun_with_and_vouched_for_by_the_old_one():
+def test_api17_a_new_root_starts_a_rotation_and_is_cross_signed_by_the_old_one():
     rotation = MOVING.rotation
     assert (rotation.certificate, rotation.key) == (MINE.certificate, MINE.key)
-    root_of(rotation.cross_signed).verify_directly_issued_by(root_of(ROOT.certificate))
+    parse_single_certificate(rotation.cross_signed).verify_directly_issued_by(
+        parse_single_certificate(ROOT.certificate)
+    )
     assert replace(MOVING, rotation=None) == replace(ROOT, last_forced=5), "tokens stay"
     drawn = changed(ROOT, wish()).rotation
     assert drawn.certificate not in (ROOT.certificate, MINE.certificate)
 
 
-def test_api17_what_is_wished_already_changes_nothing():
+def test_api17_requesting_the_current_root_changes_nothing():
     for root_ca in (ROOT, MOVING):
         assert changed(root_ca, wish(force=root_ca.last_forced)) == root_ca
     assert changed(MOVING, wish(ugly(MINE.certificate), MINE.key, 7)) == replace(
@@ -68,7 +75,7 @@ def test_api17_what_is_wished_already_changes_nothing():
     )
 
 
-def test_api17_a_rotation_is_replaced_or_called_off():
+def test_api17_a_rotation_is_replaced_or_cancelled():
     assert changed(MOVING, wish(OTHER.certificate, OTHER.key)).rotation.key == OTHER.key
     assert changed(MOVING, wish(force=6)).rotation.key not in (MINE.key, ROOT.key)
     for root_ca in (ROOT, MOVING):
@@ -76,7 +83,7 @@ def test_api17_a_rotation_is_replaced_or_called_off():
         assert back == replace(ROOT, last_forced=5)
 
 
-def test_api17_the_key_of_a_root_may_come_in_or_go_out_on_the_way():
+def test_api17_the_key_of_a_root_may_be_added_or_removed_during_a_rotation():
     signer = (ExternalCA("https://ca.example", ugly(MINE.certificate)),)
     outside = plan_rotation(
         MOVING,
@@ -85,7 +92,7 @@ def test_api17_the_key_of_a_root_may_come_in_or_go_out_on_the_way():
         WALL,
     )
     assert outside.root_ca == replace(MOVING, rotation=replace(MOVING.rotation, key=b""))
-    assert [(one.which, one.root) for one in outside.required] == [("desired", MINE.certificate)]
+    assert [(one.role, one.root) for one in outside.required] == [("desired", MINE.certificate)]
     assert changed(outside.root_ca, wish(MINE.certificate, MINE.key)) == MOVING
 
 
@@ -104,7 +111,7 @@ def test_api17_the_key_of_a_root_may_come_in_or_go_out_on_the_way():
         (wish(create_root(Entropy(1), WALL - HOUR).certificate, ROOT.key), "identical key"),
     ],
 )
-def test_api17_what_can_be_no_root_is_refused(wanted, why):
+def test_api17_an_invalid_root_is_refused(wanted, why):
     with pytest.raises(InvalidSpec, match=why):
         changed(ROOT, wanted)
 
@@ -132,7 +139,7 @@ def looked_at(*nodes: Node) -> Store:
 BOTH = ROOT.certificate + MINE.certificate
 
 
-def test_crt35_who_has_moved_or_is_on_the_way_is_left_alone():
+def test_crt35_nodes_that_have_rotated_or_are_rotating_are_left_alone():
     nodes = (
         a_node("n0", Issuance.PENDING, ROOT.certificate, b""),
         a_node("n1", Issuance.ISSUED, MINE.certificate, BOTH),
@@ -147,7 +154,7 @@ def test_crt35_who_has_moved_or_is_on_the_way_is_left_alone():
     assert late.get(Node, "n4").certificate.state is Issuance.ROTATE
 
 
-def test_crt35_where_all_show_the_new_root_already_it_ends_at_once():
+def test_crt35_a_rotation_ends_at_once_if_all_nodes_have_the_new_root():
     store = looked_at(a_node("n1", Issuance.ISSUED, MINE.certificate, BOTH))
     (cluster,) = store.find(Cluster)
     assert (cluster.root_ca.certificate, cluster.root_ca.rotation) == (MINE.certificate, None)

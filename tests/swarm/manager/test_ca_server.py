@@ -23,10 +23,10 @@ from simswarm.swarm.manager.routing import Route
 from simswarm.swarm.manager.work_queue import Leadership
 from simswarm.swarm.model.objects import Cluster, Issuance, Node
 from simswarm.swarm.model.specs import Availability, ClusterSpec, NodeRole
-from simswarm.swarm.pki.certificates import is_for, new_request
+from simswarm.swarm.pki.certificates import create_csr, matches_private_key
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.pki.tokens import new_token
-from simswarm.swarm.pki.verify import validity_of, verify
+from simswarm.swarm.pki.verify import get_validity_period, verify
 from simswarm.swarm.store import NamedWrite, Store
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.ca import (
@@ -45,7 +45,7 @@ CHANCE = Entropy(1)
 SWARM = create_cluster_ca("swarm1", CHANCE, WALL)
 ROOT = SWARM.root_ca
 KEY = new_private_key(CHANCE)
-ASK = IssueCertificate(new_request(KEY), ROOT.worker_token, "w1")
+ASK = IssueCertificate(create_csr(KEY), ROOT.worker_token, "w1")
 STRANGER = Identity("w1")
 
 
@@ -80,7 +80,7 @@ class Bench:
         return proven.identity("w1"), issued
 
 
-def test_crt22_the_root_is_told_to_anybody():
+def test_crt22_the_root_certificate_is_public():
     assert Bench().say(GetRoot()) == [RootCertificate(ROOT.certificate)]
 
 
@@ -88,11 +88,11 @@ def test_crt22_the_root_is_told_to_anybody():
     ("token", "role"),
     [(ROOT.worker_token, NodeRole.WORKER), (ROOT.manager_token, NodeRole.MANAGER)],
 )
-def test_crt23_the_token_says_as_what_one_joins(token, role):
+def test_crt23_the_token_determines_the_role(token, role):
     bench = Bench()
     identity, issued = bench.join(replace(ASK, token=token, availability=Availability.DRAIN))
     assert (identity.role, identity.cluster_id) == (role.name.lower(), "swarm1")
-    assert is_for(issued.chain, KEY)
+    assert matches_private_key(issued.chain, KEY)
     node = bench.store.get(Node, identity.node_id)
     assert (node.name, node.role, node.spec.role) == ("w1", role, role)
     assert node.spec.availability is Availability.DRAIN
@@ -111,14 +111,14 @@ def test_crt23_the_token_says_as_what_one_joins(token, role):
         "\N{SNOWMAN}",
     ],
 )
-def test_crt31_no_other_token_lets_anybody_in(token):
+def test_crt31_any_other_token_is_refused(token):
     bench = Bench()
     refused = CertificateRefused("invalid argument", TOKEN_NEEDED)
     assert bench.say(replace(ASK, token=token)) == [refused]
     assert bench.store.find(Node) == []
 
 
-def test_crt30_an_old_token_is_worth_nothing():
+def test_crt30_a_rotated_token_is_invalid():
     bench = Bench()
     (cluster,) = bench.store.find(Cluster)
     fresh = new_token("sha256:" + "0" * 64, CHANCE).text
@@ -132,7 +132,7 @@ def test_crt27_crt29_a_node_renews_without_a_token_for_the_role_it_has_now():
     identity, _ = bench.join()
     node = bench.store.get(Node, identity.node_id)
     bench.store.update(Seed((replace(node, role=NodeRole.MANAGER),)))
-    request = IssueCertificate(new_request(new_private_key(CHANCE)), "nonsense")
+    request = IssueCertificate(create_csr(new_private_key(CHANCE)), "nonsense")
     assert bench.say(request, identity) == [CertificateRequested(identity.node_id)]
     (issued,) = bench.say(GetCertificate(identity.node_id))
     renewed = verify(issued.chain, issued.trust, WALL)
@@ -141,7 +141,7 @@ def test_crt27_crt29_a_node_renews_without_a_token_for_the_role_it_has_now():
 
 
 @pytest.mark.parametrize("who", ["removed", "foreign"])
-def test_crt28_who_is_not_of_the_swarm_needs_a_token_like_anybody(who):
+def test_crt28_a_node_of_another_swarm_needs_a_token(who):
     bench = Bench()
     identity, _ = bench.join()
     if who == "foreign":
@@ -154,14 +154,14 @@ def test_crt28_who_is_not_of_the_swarm_needs_a_token_like_anybody(who):
     assert again.node_id != identity.node_id
 
 
-def test_crt19_a_node_that_is_gone_can_not_renew():
+def test_crt19_a_node_that_is_gone_cannot_renew():
     bench = Bench()
     identity = Identity("w1", "nobody", "worker", "swarm1")
     (refused,) = bench.say(ASK, identity)
     assert refused.code == "not found"
 
 
-def test_the_certificate_is_told_when_it_is_committed():
+def test_the_certificate_is_returned_once_it_is_committed():
     bench = Bench()
     bench.committer.holding = True
     assert bench.say(ASK) == []
@@ -186,7 +186,7 @@ def test_a_request_is_signed_once_although_its_node_changes_meanwhile(monkeypatc
     assert len(signed) == 1
 
 
-def test_who_waits_when_leadership_is_lost_is_sent_to_the_next_leader():
+def test_a_waiting_node_is_redirected_when_leadership_is_lost():
     bench = Bench()
     bench.committer.holding = True
     assert bench.say(ASK) == []
@@ -196,7 +196,7 @@ def test_who_waits_when_leadership_is_lost_is_sent_to_the_next_leader():
     assert [answer.message for answer in bench.answers()] == ["lost"]
 
 
-def test_crt26_a_request_that_is_none_fails_for_good():
+def test_crt26_an_invalid_signing_request_fails_permanently():
     bench = Bench()
     (requested,) = bench.say(replace(ASK, request=b"-----BEGIN NONSENSE-----"))
     (refused,) = bench.say(GetCertificate(requested.node_id))
@@ -204,12 +204,12 @@ def test_crt26_a_request_that_is_none_fails_for_good():
     assert bench.say(replace(ASK, request=b""))[0].code == "invalid argument"
 
 
-def test_the_life_of_certificates_is_set_while_the_swarm_runs():
+def test_the_certificate_lifetime_is_set_while_the_swarm_runs():
     bench = Bench()
     (cluster,) = bench.store.find(Cluster)
     spec = replace(cluster.spec, certificate_lifetime=2 * HOUR)
     bench.store.update(Seed((replace(cluster, spec=spec),)))
-    assert validity_of(bench.join()[1].chain)[1] == WALL + 2 * HOUR
+    assert get_validity_period(bench.join()[1].chain)[1] == WALL + 2 * HOUR
 
 
 # ── removed nodes ────────────────────────────────────────────────────────────────────────────────
@@ -233,11 +233,11 @@ def remove(bench: Bench, node_id: str) -> None:
     bench.store.update(Remove(node_id))
 
 
-def test_api18_a_removed_node_stands_on_the_list_until_a_week_after_its_certificate():
+def test_api18_a_removed_node_stays_blacklisted_until_a_week_after_its_certificate_expires():
     bench = Bench()
     first, issued = bench.join()
     remove(bench, first.node_id)
-    end = validity_of(issued.chain)[1]
+    end = get_validity_period(issued.chain)[1]
     assert bench.store.find(Cluster)[0].blacklisted == ((first.node_id, end),)
     assert first.node_id in bench.revoked.ids
     for later, kept in ((end + KEEP_AFTER_EXPIRY - SECOND, True), (end + KEEP_AFTER_EXPIRY, False)):
@@ -251,20 +251,20 @@ def test_api18_a_removed_node_stands_on_the_list_until_a_week_after_its_certific
 # ── who is signed for, and when ──────────────────────────────────────────────────────────────────
 
 
-def test_crt24_a_node_that_is_told_to_renew_is_signed_for_when_it_asks():
+def test_crt24_a_node_that_must_renew_gets_a_certificate_when_it_asks():
     bench = Bench()
     identity, first = bench.join()
     node = bench.store.get(Node, identity.node_id)
     told = replace(node.certificate, state=Issuance.ROTATE)
     bench.store.update(Seed((replace(node, certificate=told),)))
     assert bench.store.get(Node, node.id).certificate.state is Issuance.ROTATE
-    request = IssueCertificate(new_request(new_private_key(CHANCE)), "")
+    request = IssueCertificate(create_csr(new_private_key(CHANCE)), "")
     assert bench.say(request, identity) == [CertificateRequested(node.id)]
     (issued,) = bench.say(GetCertificate(node.id))
     assert issued.chain != first.chain
 
 
-def test_crt25_a_request_waits_for_who_can_sign_it():
+def test_crt25_a_request_waits_until_a_signer_is_available():
     bench = Bench()
     bench.store.unwatch(bench.authority)
     (requested,) = bench.say(ASK)
@@ -272,4 +272,4 @@ def test_crt25_a_request_waits_for_who_can_sign_it():
     bench.store.watch(bench.authority)
     bench.authority.start()
     (issued,) = bench.answers()
-    assert is_for(issued.chain, KEY)
+    assert matches_private_key(issued.chain, KEY)

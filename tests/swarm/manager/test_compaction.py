@@ -1,4 +1,4 @@
-"""Snapshots take the place of the log: on the disk, in memory, and at followers that lack it."""
+"""Snapshots replace the log on disk, in memory, and on followers that lag behind."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import RaftSettings
 from simswarm.swarm.raftmember import snapshots as snapshots_module
-from simswarm.swarm.raftmember.snapshots import is_snapshot, snapshot_name
-from simswarm.swarm.raftmember.wal import is_segment
+from simswarm.swarm.raftmember.snapshots import is_snapshot, snapshot_file_name
+from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk, SnapshotStatus
@@ -51,13 +51,13 @@ def records(trio: Trio, name: str) -> list[tuple[str, int]]:
     return [(made["action"], made["index"]) for made in trio[name].records("raft.snapshot")]
 
 
-def test_mgr15_every_manager_makes_one_at_the_same_indexes_and_forgets_what_it_stands_for():
+def test_mgr15_every_manager_takes_snapshots_at_the_same_indexes_and_compacts_its_log():
     trio = filled()
     for name in trio.hosts:
         assert records(trio, name) == [("made", 10), ("made", 20)]
-        assert snapshots(trio, name) == [snapshot_name(20)]
+        assert snapshots(trio, name) == [snapshot_file_name(20)]
         assert log_of(trio, name).compacted_index == 17
-        segments = [file for file in trio[name].disk if is_segment(file)]
+        segments = [file for file in trio[name].disk if is_segment_file(file)]
         assert 1 < len(segments) < 10, "the first ones are gone"
         assert min(segments) != "wal/0000000000000001"
     data = {trio.manager(name).replica.consensus.raw.raft.snapshot.data for name in trio.hosts}
@@ -78,7 +78,7 @@ def test_mgr15_a_manager_boots_from_its_snapshot_and_the_log_behind_it():
     assert tables(trio, "m1") == tables(trio, "m2") == tables(trio, "m3")
 
 
-def test_mgr15_a_follower_that_lacks_compacted_entries_gets_the_leaders_snapshot():
+def test_mgr15_a_follower_that_is_missing_compacted_entries_gets_the_leaders_snapshot():
     trio = Trio(raft=TINY)
     trio.crash("m3")
     write(trio, 0, 25)
@@ -87,7 +87,7 @@ def test_mgr15_a_follower_that_lacks_compacted_entries_gets_the_leaders_snapshot
     assert records(trio, "m3") == [("installed", 20)]
     assert tables(trio, "m3") == tables(trio, "m1")
     assert log_of(trio, "m3").compacted_index == 20
-    assert snapshots(trio, "m3") == [snapshot_name(20)]
+    assert snapshots(trio, "m3") == [snapshot_file_name(20)]
     trio.crash("m3")
     trio.boot("m3")
     assert trio.manager("m3").store.index >= 20
@@ -113,7 +113,7 @@ def test_a_snapshot_is_sent_in_chunks_and_its_status_is_reported(monkeypatch):
     chunks = [message for message in sent if isinstance(message, SnapshotChunk)]
     assert len(chunks) > 5
     chunk = codec.tags(SnapshotChunk)
-    channels = {send.channel.name for _, send in trio.sent if codec.tag_of(send.frame) in chunk}
+    channels = {send.channel.name for _, send in trio.sent if codec.peek_tag(send.frame) in chunk}
     assert channels == {"BULK"}
     assert any(isinstance(message, SnapshotStatus) and message.arrived for message in sent)
     assert tables(trio, "m3") == tables(trio, "m1")
@@ -168,9 +168,9 @@ def test_an_own_snapshot_waits_until_the_log_is_durable_up_to_it():
     waiting = trio["m3"].unsynced
     assert trio.manager("m3").store.index >= 10, "the others' majority has committed it"
     assert not any(is_snapshot(held.file) for held in waiting)
-    while any(is_segment(held.file) for held in waiting):
+    while any(is_segment_file(held.file) for held in waiting):
         trio._write(trio["m3"])
-    assert [held.file for held in waiting if is_snapshot(held.file)] == [snapshot_name(10)]
+    assert [held.file for held in waiting if is_snapshot(held.file)] == [snapshot_file_name(10)]
 
 
 def test_a_large_state_is_encoded_by_timer_a_slice_at_a_time(monkeypatch):
@@ -186,7 +186,7 @@ def test_a_snapshot_that_is_damaged_or_gone_is_refused(damage):
     trio = filled()
     trio.crash("m3")
     image = {name: frame_file(tuple(some)) for name, some in trio["m3"].disk.items()}
-    name = snapshot_name(20)
+    name = snapshot_file_name(20)
     if damage == "cut":
         image[name] = image[name][:-1]
     elif damage == "changed":
@@ -207,19 +207,21 @@ def test_a_rotation_of_the_data_key_re_encrypts_snapshot_and_log():
         "m2", lambda m: (m.replica.consensus.keys.rotate(), m.replica.consensus.process_ready())
     )
     trio.settle()
-    assert not [file for file in trio["m2"].disk if is_segment(file) and file in old]
-    assert trio["m2"].disk[snapshot_name(20)] != old[snapshot_name(20)]
+    assert not [file for file in trio["m2"].disk if is_segment_file(file) and file in old]
+    assert trio["m2"].disk[snapshot_file_name(20)] != old[snapshot_file_name(20)]
     trio.crash("m2")
     trio.boot("m2")
     trio.advance(3 * SECOND)
     assert tables(trio, "m2") == tables(trio, trio.leader)
-    assert snapshots(trio, "m2") == [snapshot_name(20)]
+    assert snapshots(trio, "m2") == [snapshot_file_name(20)]
 
 
 def test_keys_that_are_gone_beside_a_snapshot_are_refused():
     trio = filled()
     trio.crash("m3")
-    trio["m3"].image = {snapshot_name(20): frame_file(tuple(trio["m3"].disk[snapshot_name(20)]))}
+    trio["m3"].image = {
+        snapshot_file_name(20): frame_file(tuple(trio["m3"].disk[snapshot_file_name(20)]))
+    }
     with pytest.raises(StorageCorrupt, match="the file is missing"):
         trio.boot("m3")
 
@@ -241,7 +243,7 @@ def test_a_leaders_snapshot_that_this_version_cant_read_stops_the_manager(monkey
     def refuse(data: bytes) -> None:
         raise StorageCorrupt("snapshot with an object of an unknown kind")
 
-    monkeypatch.setattr("simswarm.swarm.manager.replica.objects_of", refuse)
+    monkeypatch.setattr("simswarm.swarm.manager.replica.decode_objects", refuse)
     files = set(trio["m3"].disk)
     trio.advance(3 * SECOND)
     assert trio["m3"].halted == ("raft snapshot at 20: snapshot with an object of an unknown kind")
@@ -276,7 +278,7 @@ def settle(trio: Trio, **settings: int) -> None:
 
 def test_running_managers_follow_the_settings_of_the_swarm():
     trio = filled(12)
-    made = snapshot_name(10)
+    made = snapshot_file_name(10)
     assert snapshots(trio, "m2") == [made]
     settle(trio, snapshot_interval=5, snapshot_keep=1, old_snapshots=2)
     write(trio, 12, 30)
@@ -284,7 +286,7 @@ def test_running_managers_follow_the_settings_of_the_swarm():
     for name in trio.hosts:
         indexes = [index for _, index in records(trio, name)]
         assert [b - a for a, b in pairwise(indexes[1:])] == [5] * (len(indexes) - 2)
-        assert snapshots(trio, name) == [snapshot_name(at) for at in indexes[-3:]]
+        assert snapshots(trio, name) == [snapshot_file_name(at) for at in indexes[-3:]]
         assert log_of(trio, name).compacted_index == indexes[-1] - 1
     settle(trio, snapshot_interval=0)
     before = len(records(trio, "m1"))

@@ -1,4 +1,4 @@
-"""The control API validates requests, stores objects and answers as swarmkit does."""
+"""The control API validates requests, stores objects and responds as swarmkit does."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def test_api13_each_update_of_a_job_runs_it_again(bench):
         ({"mode": ReplicatedJob(1, -1)}, "Total completed jobs must not be negative"),
     ],
 )
-def test_api13_a_job_that_cannot_be_is_refused(bench, change, text):
+def test_api13_an_invalid_job_is_refused(bench, change, text):
     spec = replace(a_service(), **{"mode": GlobalJob(), **change})
     assert bench.ask(CreateService(spec)) == CallFailed("invalid argument", text)
 
@@ -104,7 +104,7 @@ def test_api08_a_service_keeps_its_mode(bench):
     assert answer == CallFailed("unimplemented", "service mode change is not allowed")
 
 
-def test_api08_an_update_keeps_the_previous_pair_and_clears_the_status(bench):
+def test_api08_an_update_keeps_the_previous_spec_and_clears_the_status(bench):
     before = created(bench)
     put(bench, replace(before, update_status=UpdateStatus(UpdateState.COMPLETED)))
     spec = a_service(replicas=5)
@@ -124,7 +124,7 @@ def test_an_update_that_changes_nothing_is_a_new_version_all_the_same(bench):
     assert after.spec_version == before.meta.version
 
 
-def test_api08_a_rollback_swaps_the_pairs_and_twice_is_back(bench):
+def test_api08_a_rollback_swaps_the_specs_and_a_second_one_restores_them(bench):
     first = created(bench)
     second = bench.ask(UpdateService(first.id, first.meta.version, a_service(replicas=5))).service
     rolled = bench.ask(
@@ -161,7 +161,7 @@ def test_api11_a_failure_ratio_that_is_not_a_number_is_refused(bench):
 
 
 @pytest.mark.parametrize("replicas", [-1, 2**63])
-def test_api11_numbers_of_replicas_that_cannot_be_are_refused(bench, replicas):
+def test_api11_invalid_replica_counts_are_refused(bench, replicas):
     spec = replace(a_service(), mode=Replicated(replicas))
     assert bench.ask(CreateService(spec)) == CallFailed(
         "invalid argument", "Number of replicas must be non-negative"
@@ -177,7 +177,7 @@ def test_api11_numbers_of_replicas_that_cannot_be_are_refused(bench, replicas):
         ("host", "host", False),
     ],
 )
-def test_api07_published_ports_meet_as_in_the_table(bench, mine, theirs, clash):
+def test_api07_published_ports_conflict_as_in_the_table(bench, mine, theirs, clash):
     def with_port(name: str, mode: str, protocol: str = "tcp"):
         return CreateService(
             replace(a_service(name), endpoint=EndpointSpec(ports=(Port(80, 8080, protocol, mode),)))
@@ -234,7 +234,7 @@ def test_api04_a_nodes_availability_and_labels_change_with_the_version_read(benc
         ),
     ],
 )
-def test_what_is_not_there_or_cannot_be_is_refused(bench, request_, answer):
+def test_missing_objects_and_invalid_requests_are_refused(bench, request_, answer):
     assert bench.ask(request_) == answer
 
 
@@ -298,7 +298,7 @@ def test_waiting_writes_are_bounded(bench, monkeypatch):
         "nginx:1@sha256:" + "a" * 64, "UPPER.example/x",
     ],
 )  # fmt: skip
-def test_these_name_images(name):
+def test_valid_image_references_are_accepted(name):
     assert is_image_name(name)
 
 
@@ -310,5 +310,5 @@ def test_these_name_images(name):
         "nginx@sha256:" + "A" * 64, "x/" + "y" * 254, "nginx\n", "/x", "x/", "é",
     ],
 )  # fmt: skip
-def test_these_name_none(name):
+def test_invalid_image_references_are_refused(name):
     assert not is_image_name(name)

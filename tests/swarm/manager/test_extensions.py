@@ -1,4 +1,4 @@
-"""Extensions and resources at the control API: a resource has a kind that is declared."""
+"""Extensions and resources in the control API: every resource has a declared kind."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_api22_an_extension_stays_as_long_as_there_are_resources_of_it():
     assert refusal(bench.ask(RemoveExtension(pet.id))) == gone
 
 
-def test_api22_names_of_extensions():
+def test_api22_extension_names_are_validated():
     bench = Bench()
     pet = declared(bench)
     assert bench.ask(GetExtension(pet.id)) == ExtensionResult(pet)
@@ -100,7 +100,7 @@ def test_api22_names_of_extensions():
         (UpdateResource("x", 1, ResourceSpec("", "")), "not found: resource x not found"),
     ],
 )
-def test_api22_what_is_missing(request_, why):
+def test_api22_missing_objects_are_reported_as_not_found(request_, why):
     assert refusal(Bench().ask(request_)) == why
 
 

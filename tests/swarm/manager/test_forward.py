@@ -1,4 +1,4 @@
-"""Agents' messages reach the leader through any manager, and its answers come back."""
+"""Any manager relays agents' messages to the leader, and the leader's responses back."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_the_leader_takes_an_agents_message_directly():
     assert trio["m1"].loops[-1].received == [(Route("w1"), OPEN)]
 
 
-def test_a_follower_passes_it_on_with_its_origin():
+def test_a_follower_forwards_a_message_with_its_origin():
     trio = Trio()
     trio.message("w1", "m2", OPEN)
     trio.message("w1", "m2", BEAT)
@@ -57,7 +57,7 @@ def test_heartbeats_keep_their_own_stream_both_ways():
     assert to_agent(trio) == [("m2", HeartbeatReply("session-1", 5), Channel.HEARTBEAT)]
 
 
-def test_an_answer_comes_back_unopened():
+def test_a_response_is_relayed_unchanged():
     trio = Trio()
     frame = codec.encode(SessionRefused("s", "aborted", "dispatcher is stopped"))
     trio.message("m1", "m2", FromLeader("w1", frame))
@@ -78,7 +78,7 @@ def test_a_session_without_a_leader_is_refused():
     ]
 
 
-def test_when_the_leader_is_lost_its_agents_are_told_once():
+def test_when_the_leader_is_lost_its_agents_are_notified_once():
     trio = Trio()
     trio.message("w1", "m2", OPEN)
     trio.message("w1", "m2", BEAT)
@@ -106,7 +106,7 @@ def test_a_manager_that_stops_ends_the_sessions_that_pass_through_it():
     ]
 
 
-def test_when_the_leader_is_lost_before_it_answered_a_joiner_it_is_told():
+def test_a_joiner_is_notified_if_the_leader_is_lost_before_it_responds():
     trio = Trio()
     trio.message("w2", "m2", ASK)
     trio.crash("m1")
@@ -118,11 +118,11 @@ def test_when_the_leader_is_lost_before_it_answered_a_joiner_it_is_told():
 def test_an_agent_that_has_moved_on_is_not_disturbed_by_another_managers_loss():
     trio = Trio()
     trio.message("w1", "m2", BEAT)
-    trio.step("m2", lambda m: m.peer_lost("m3", Channel.CONTROL))
+    trio.step("m2", lambda m: m.on_peer_lost("m3", Channel.CONTROL))
     assert to_agent(trio) == []
 
 
-def test_a_manager_that_does_not_lead_says_so_and_the_agent_is_told():
+def test_a_non_leader_refuses_and_the_agent_is_notified():
     trio = Trio()
     trio.message("w1", "m2", BEAT)
     trio.message("m1", "m2", NotLeading(origin="w1"))
@@ -132,7 +132,7 @@ def test_a_manager_that_does_not_lead_says_so_and_the_agent_is_told():
     ]
 
 
-def test_a_follower_answers_what_was_passed_to_it_with_not_leading():
+def test_a_follower_refuses_forwarded_messages_as_not_leader():
     trio = Trio()
     beat = ToLeader("w1", identity("w1"), codec.encode(BEAT))
     trio.sent.clear()
@@ -170,7 +170,7 @@ def test_an_agent_to_whom_the_stream_broke_must_open_its_session_anew():
     trio = Trio()
     trio.message("w1", "m2", OPEN)
     trio.message("w1", "m2", BEAT)
-    trio.step("m2", lambda m: m.peer_lost("w1", Channel.CONTROL))
+    trio.step("m2", lambda m: m.on_peer_lost("w1", Channel.CONTROL))
     assert to_agent(trio) == []  # there is no way to tell it
     for _ in range(2):  # a refusal may be lost as well
         trio.message("w1", "m2", BEAT)

@@ -1,10 +1,9 @@
-"""The anomaly loop: a short script, run again and again, each time with a manager killed (or its
-disk failing) at the next effect; nothing acknowledged is ever lost, no invariant breaks.
+"""Exhaustive fault injection: a manager is killed, or its disk fails, at each effect in turn.
 
-The script has three managers, writes, snapshots every few entries, a follower that needs the
-leader's snapshot, a rotation of the data key and a change of leader. n counts every effect but
-observations, of all managers, boots included; the loop ends when a run comes to its end without
-reaching n.
+No acknowledged write may be lost, and no invariant violated. The script has three managers, writes,
+snapshots every few entries, a follower that needs the leader's snapshot, a rotation of the data key
+and a leader change. The fault hits effect n, counted over all managers, including boots and
+excluding observations. The loop ends when a run finishes without reaching n.
 """
 
 from __future__ import annotations
@@ -14,13 +13,13 @@ from collections.abc import Callable
 import pytest
 
 from simswarm.check.raft.durability import PROMISE_TAGS, DurableBeforeAcknowledged
-from simswarm.check.raft.safety import RaftSafety, record_heads
+from simswarm.check.raft.safety import RaftSafety, decode_record_headers
 from simswarm.swarm.base.effects import Effect, Observe, Send, Write, WriteMode, Written
 from simswarm.swarm.base.records import frame, frame_file
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.config import RaftSettings
 from simswarm.swarm.model.objects import Service
-from simswarm.swarm.raftmember.wal import is_segment
+from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import ServiceResult
@@ -31,8 +30,8 @@ Kept = Callable[[Write], bool]
 CRASHES: dict[str, Kept] = {
     "nothing pending is kept": lambda write: False,
     "all that is pending is kept": lambda write: True,
-    "only the log is kept": lambda write: is_segment(write.file),
-    "all but the log is kept": lambda write: not is_segment(write.file),
+    "only the log is kept": lambda write: is_segment_file(write.file),
+    "all but the log is kept": lambda write: not is_segment_file(write.file),
 }
 """Name → True for the pending writes that survive the crash; files are independent."""
 WRITES = ("fails and is lost", "fails and is there", "is torn")
@@ -74,8 +73,8 @@ class Anomaly(Trio):
         if manager is not None and self._fresh == host.name:
             self._fresh = ""
             records = manager.replica.consensus.recovered
-            self.safety.booted(host.name, records)
-            self.durability.booted(host.name, records)
+            self.safety.on_boot(host.name, records)
+            self.durability.on_boot(host.name, records)
         effects = host.out.drain()
         if manager is not None:
             self._watch(host.name, manager.replica, effects)
@@ -90,15 +89,15 @@ class Anomaly(Trio):
     def _watch(self, name: str, replica, effects: list[Effect]) -> None:
         for effect in effects:
             if isinstance(effect, Write):
-                write = replica.consensus.wal.plaintext(effect)
+                write = replica.consensus.wal.get_plaintext_write(effect)
                 if write is not None:
-                    heads = record_heads(write.records)
-                    self.safety.wrote(name, write, heads)
-                    self.durability.wrote(name, write, heads)
-            elif isinstance(effect, Send) and codec.tag_of(effect.frame) in PROMISE_TAGS:
-                self.durability.sent(name, effect)
+                    heads = decode_record_headers(write.records)
+                    self.safety.on_write_requested(name, write, heads)
+                    self.durability.on_write_requested(name, write, heads)
+            elif isinstance(effect, Send) and codec.peek_tag(effect.frame) in PROMISE_TAGS:
+                self.durability.on_send(name, effect)
         if not replica.consensus.wal.is_deferring:
-            self.safety.stepped(name, replica.consensus.raw.raft)
+            self.safety.on_step(name, replica.consensus.raw.raft)
 
     def _kill(self, host: Host, effect: Effect) -> None:
         """It happens before the effect or, in every second run, after it."""
@@ -124,13 +123,13 @@ class Anomaly(Trio):
             if self.variant == "fails and is there":
                 self._store(host, write)
             host.failing = "EIO"
-            self.durability.written(host.name, Written(write.token, "EIO"))
+            self.durability.on_write_completed(host.name, Written(write.token, "EIO"))
             super()._write(host)
             host.failing = None
             # where the manager half doesn't stop itself, its node does
             self.crash(host.name)
             return
-        self.durability.written(host.name, Written(write.token))
+        self.durability.on_write_completed(host.name, Written(write.token))
         super()._write(host)
 
     @staticmethod
@@ -229,7 +228,7 @@ def happen(variant: str, n: int) -> Anomaly:
     return anomaly
 
 
-def test_without_an_anomaly_the_script_does_all_that_it_is_meant_to():
+def test_without_an_anomaly_the_script_covers_all_intended_steps():
     anomaly = happen("nothing pending is kept", ENOUGH)
     assert not anomaly.met
     assert len(anomaly.acknowledged) == 12

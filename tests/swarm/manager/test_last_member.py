@@ -1,11 +1,11 @@
-"""The last one who left may still be needed: it leads once more if others count on its vote."""
+"""The last removed member leads once more if the remaining members still need its vote."""
 
 from __future__ import annotations
 
 import pytest
 
 from simswarm.hunt.raft.plan import Change, Plan, Transfer
-from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.run import PASSED, play
 
 
 @pytest.mark.parametrize("pre_vote", [False, True])
@@ -26,4 +26,4 @@ def test_a_sole_member_that_is_replaced_while_it_hands_over_leaves_a_group_that_
         share_of_reads=90,
         faults=faults,
     )
-    assert play(plan).verdict == HELD
+    assert play(plan).verdict == PASSED

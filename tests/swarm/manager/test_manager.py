@@ -1,4 +1,4 @@
-"""Leader-only loops live as long as a leadership, and no longer."""
+"""Leader-only control loops start and stop with the leadership."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_loops_are_built_when_the_swarms_own_objects_are_stored():
     assert not trio["m3"].loops
 
 
-def test_loops_are_told_of_every_entry_once():
+def test_loops_are_notified_of_every_entry_once():
     trio = Trio()
     for name in ("a", "b", "c"):
         trio.ask("m2", create(name))
@@ -56,7 +56,7 @@ def test_loops_are_stopped_and_forgotten_on_loss():
     assert len(old.told) == told
 
 
-def test_timers_of_an_earlier_leadership_reach_nobody():
+def test_timers_of_an_earlier_leadership_are_ignored():
     trio = Trio()
     (loop,) = trio["m1"].loops
     for key in (
@@ -64,9 +64,9 @@ def test_timers_of_an_earlier_leadership_reach_nobody():
         TimerKey("other", loop.lead.epoch, "beat"),
         TimerKey("fake", 0, "beat"),
     ):
-        trio.step("m1", lambda m, k=key: m.timer(k))
+        trio.step("m1", lambda m, k=key: m.on_timer(k))
     assert loop.timers == []
-    trio.step("m1", lambda m: m.timer(TimerKey("fake", loop.lead.epoch, "beat")))
+    trio.step("m1", lambda m: m.on_timer(TimerKey("fake", loop.lead.epoch, "beat")))
     assert loop.timers == ["beat"]
 
 
@@ -76,14 +76,14 @@ def test_a_stale_timer_on_a_manager_that_lost_leadership_is_harmless():
     trio.cut.update({("m2", "m1"), ("m3", "m1")})
     trio.advance(20 * SECOND)
     assert loop.stopped
-    trio.step("m1", lambda m: m.timer(TimerKey("fake", loop.lead.epoch, "beat")))
+    trio.step("m1", lambda m: m.on_timer(TimerKey("fake", loop.lead.epoch, "beat")))
     assert loop.timers == []
 
 
-def test_the_dispatcher_hears_of_broken_streams():
+def test_the_dispatcher_is_notified_of_broken_streams():
     trio = Trio()
-    trio.step("m1", lambda m: m.peer_lost("w1", Channel.CONTROL))
-    trio.step("m1", lambda m: m.peer_lost("w2", Channel.CONSENSUS))
+    trio.step("m1", lambda m: m.on_peer_lost("w1", Channel.CONTROL))
+    trio.step("m1", lambda m: m.on_peer_lost("w2", Channel.CONSENSUS))
     assert trio["m1"].loops[0].lost == ["w1"]
 
 
@@ -116,6 +116,6 @@ def run(seed: int) -> list:
     return [(source, send) for source, send in trio.sent]
 
 
-def test_the_same_seed_says_the_same_and_another_seed_something_else():
+def test_the_output_is_equal_only_for_equal_seeds():
     assert run(3) == run(3)
     assert run(3) != run(4)

@@ -1,4 +1,4 @@
-"""A node that was removed still has its certificate: nobody listens to it."""
+"""A removed node is refused, although it still has a valid certificate."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def trio() -> Trio:
 
 @pytest.mark.parametrize("message", OF_AGENTS, ids=lambda value: type(value).__name__)
 @pytest.mark.parametrize("via", ["m1", "m2"])
-def test_a_removed_node_is_refused_whatever_it_says(trio, message, via):
+def test_every_message_of_a_removed_node_is_refused(trio, message, via):
     trio.sent.clear()
     trio.message("w1", via, message)
     told = [codec.decode(send.frame) for _, send in trio.sent if send.target == "w1"]
@@ -63,7 +63,7 @@ def test_a_removed_node_is_refused_whatever_it_says(trio, message, via):
 
 
 @pytest.mark.parametrize("message", OF_MANAGERS, ids=lambda value: type(value).__name__)
-def test_a_removed_manager_has_no_say(trio, message):
+def test_a_removed_manager_is_ignored(trio, message):
     raft = trio.manager("m1").replica.consensus.raw.raft
     before = (raft.term, raft.role, raft.ticks)
     trio.sent.clear()
@@ -73,7 +73,7 @@ def test_a_removed_manager_has_no_say(trio, message):
     assert (raft.term, raft.role, raft.ticks) == before
 
 
-def test_it_may_ask_to_be_let_in_like_anybody(trio):
+def test_a_removed_node_may_join_again_like_any_other(trio):
     trio["m1"].trace.clear()
     trio.message("w1", "m1", GetRoot())
     assert [kind for kind, _ in trio["m1"].trace] == []

@@ -1,4 +1,4 @@
-"""A replica keeps Raft's promises to its disk, its peers and its store."""
+"""A replica upholds Raft's guarantees toward its disk, its peers and its store."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from simswarm.swarm.pki.datakeys import decode_keys
 from simswarm.swarm.pki.encryption import KeyEncrypter
 from simswarm.swarm.raft import AppendEntries, Entry, HardState
 from simswarm.swarm.raftmember.keys import KEYS_FILE
-from simswarm.swarm.raftmember.wal import WriteAheadLog, segment_name
+from simswarm.swarm.raftmember.wal import WriteAheadLog, segment_file_name
 from simswarm.swarm.store import by_name
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, ServiceResult
 from tests.swarm.manager.trio import Trio, a_service, create
 
-LOG = segment_name(1)
+LOG = segment_file_name(1)
 
 
 class Put:
@@ -323,7 +323,7 @@ def test_heartbeats_have_a_stream_of_their_own():
     }
 
 
-def test_a_message_that_comes_from_elsewhere_than_it_says_is_dropped():
+def test_a_message_with_a_forged_sender_is_dropped():
     trio = Trio()
     term = trio.manager("m2").replica.consensus.raw.raft.term
     stranger = AppendEntries(term + 5, 1, 2, 0, 0, 0)
@@ -352,7 +352,7 @@ def test_ticks_keep_their_rhythm_over_a_pause():
     trio.advance(first)
     trio.now = first + 5 * SECOND + 300_000_000
     del trio["m1"].timers[key]
-    trio.step("m1", lambda m: m.timer(key))
+    trio.step("m1", lambda m: m.on_timer(key))
     assert trio["m1"].timers[key] == first + 6 * SECOND
 
 
@@ -380,7 +380,7 @@ def test_a_role_is_recorded_when_it_changes_and_every_win_once():
     assert len(wins) == len({term for term, _ in wins}) == 2
 
 
-def test_the_leader_records_commits_and_everybody_what_it_applies():
+def test_the_leader_records_commits_and_every_manager_its_applied_entries():
     trio = Trio()
     put(trio, "m1", Put("a"))
     trio.advance(2 * SECOND)
@@ -392,7 +392,7 @@ def test_the_leader_records_commits_and_everybody_what_it_applies():
         assert indexes[-1] == trio.manager("m1").replica.commit_index()
 
 
-def test_a_member_out_of_touch_is_unreachable_and_back_when_it_is_heard():
+def test_a_silent_member_is_unreachable_until_its_next_message():
     trio = Trio()
     status = {s.name: s for s in trio.manager("m1").manager_statuses()}
     assert [status[name].reachable for name in ("m1", "m2", "m3")] == [True, True, True]
@@ -407,7 +407,7 @@ def test_a_member_out_of_touch_is_unreachable_and_back_when_it_is_heard():
     assert [s.reachable for s in trio.manager("m1").manager_statuses()] == [True, False, True]
 
 
-def test_a_call_to_a_leader_that_steps_down_ends_in_its_words():
+def test_a_call_to_a_leader_that_steps_down_fails_with_its_error():
     trio = Trio()
     trio.advance(9 * SECOND)
     trio.cut.update({("m2", "m1"), ("m3", "m1")})

@@ -1,4 +1,4 @@
-"""Wishes about roles: what the control API refuses, and how the role manager carries them out."""
+"""Role changes: validation by the control API, and reconciliation by the role manager."""
 
 from __future__ import annotations
 
@@ -77,10 +77,10 @@ class Office(Bench):
 
     # the Raft group
 
-    def member_of(self, node: Node) -> Member | None:
-        return next((one for one in self.members if one.node_id == node.id), None)
+    def find_raft_member(self, node: Node) -> Member | None:
+        return next((member for member in self.members if member.node_id == node.id), None)
 
-    def is_own(self, member: Member) -> bool:
+    def is_local_member(self, member: Member) -> bool:
         return member.name == self.own
 
     def can_remove(self, member: Member) -> bool:
@@ -120,7 +120,7 @@ def test_api05_no_demotion_may_cost_the_quorum():
     assert isinstance(office.want("m2", WORKER), NodeResult)
 
 
-def test_api05_a_manager_that_has_no_seat_yet_is_not_found():
+def test_api05_a_manager_that_is_not_a_raft_member_yet_is_not_found():
     office = Office(managers=2)
     assert isinstance(office.want("w1", MANAGER), NodeResult)
     text = "can't find manager in raft memberlist"
@@ -148,7 +148,7 @@ def test_a_removed_node_is_barred_by_the_same_entry():
 
 
 @pytest.mark.parametrize("force", [False, True])
-def test_api02_a_manager_must_be_demoted_before(force):
+def test_api02_a_manager_must_be_demoted_before_removal(force):
     text = (
         "node node-m2 is a cluster manager and is a member of the raft cluster. "
         "It must be demoted to worker before removal"
@@ -197,14 +197,14 @@ def test_mgr22_a_deleted_manager_leaves_raft():
     assert office.removed == ["m2"]
 
 
-def test_mgr22_a_new_leader_puts_out_members_whose_nodes_are_gone():
+def test_mgr22_a_new_leader_removes_members_whose_nodes_are_gone():
     office = Office()
     office.members.append(Member(9, "m9", "m9", "node-m9"))
     office.start()
     assert office.removed == ["m9"]
 
 
-def test_who_is_needed_for_a_majority_stays_until_others_are_back():
+def test_a_member_needed_for_the_quorum_stays_until_others_are_back():
     office = Office()
     office.start()
     office.put(replace(office.node("m3"), spec=NodeSpec(name="m3", role=WORKER)))
@@ -221,7 +221,7 @@ def test_who_is_needed_for_a_majority_stays_until_others_are_back():
     assert office.removed == ["m3"]
 
 
-def test_a_leader_that_is_to_be_a_worker_hands_over_and_removes_itself_only_if_nobody_takes_it():
+def test_a_demoted_leader_removes_itself_only_if_the_leadership_transfer_fails():
     office = Office()
     office.start()
     office.want("m1", WORKER)
@@ -233,7 +233,7 @@ def test_a_leader_that_is_to_be_a_worker_hands_over_and_removes_itself_only_if_n
     assert office.removed == ["m1"]
 
 
-def test_a_worker_that_got_a_seat_all_the_same_is_taken_out_of_the_group():
+def test_a_worker_that_became_a_raft_member_is_removed_from_the_group():
     office = Office(managers=3)
     office.start()
     office.members.append(Member(9, "w1", "w1", "node-w1"))

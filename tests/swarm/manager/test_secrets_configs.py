@@ -1,4 +1,4 @@
-"""Secrets and configs at the control API: what may be, what is shown, what stands in the way."""
+"""Secrets and configs in the control API: validation, redaction, and removal while in use."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from simswarm.swarm.model.objects import Secret
 from simswarm.swarm.model.secrets_configs import (
     Reference,
     SecretOrConfigSpec,
+    build_placeholder,
     fingerprint,
-    stand_in,
 )
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.wire.control import (
@@ -41,11 +41,11 @@ def refusal(result) -> str:
 
 
 def using(name, *secrets) -> ServiceSpec:
-    wanted = tuple(Reference(one.id, one.spec.name, one.spec.name) for one in secrets)
+    wanted = tuple(Reference(secret.id, secret.spec.name, secret.spec.name) for secret in secrets)
     return ServiceSpec(name, TaskSpec(ContainerSpec("db:1", secrets=wanted)))
 
 
-def test_api20_the_payload_of_a_secret_is_never_answered_that_of_a_config_is():
+def test_api20_the_payload_of_a_config_is_returned_but_never_that_of_a_secret():
     bench = Bench()
     for kind, shown in (("secret", b""), ("config", PAYLOAD)):
         made = create(bench, kind)
@@ -68,7 +68,7 @@ def test_api20_a_payload_is_neither_empty_nor_too_large(kind, limit):
     assert isinstance(create(bench, kind, data=b"x" * (limit - 1)), SecretOrConfigResult)
 
 
-def test_api20_names():
+def test_api20_names_are_validated():
     bench = Bench()
     assert refusal(create(bench, name="")) == "invalid argument: name must be provided"
     for name in ("a b", "-a", "a.", "a" * 65, "ä", "a\n"):
@@ -96,7 +96,7 @@ def test_api20_only_labels_can_be_changed():
     assert refusal(update(spec, 0)) == "invalid argument: invalid argument"
 
 
-def test_api20_what_a_service_uses_stays():
+def test_api20_secrets_and_configs_in_use_cannot_be_removed():
     bench = Bench()
     secret = create(bench).item
     for name in ("one", "two"):
@@ -111,7 +111,7 @@ def test_api20_what_a_service_uses_stays():
     assert gone == "invalid argument: secret not found: pw"
 
 
-def test_api10_references_are_whole_and_their_files_distinct():
+def test_api10_references_are_complete_and_their_files_distinct():
     bench = Bench()
     one, two = create(bench).item, create(bench, name="key").item
 
@@ -129,8 +129,8 @@ def test_api10_references_are_whole_and_their_files_distinct():
     )
 
 
-def test_a_stand_in_is_known_by_the_fingerprint_of_what_it_stands_for():
-    other = stand_in(fingerprint(PAYLOAD), len(PAYLOAD))
+def test_a_placeholder_is_identified_by_the_fingerprint_of_the_original():
+    other = build_placeholder(fingerprint(PAYLOAD), len(PAYLOAD))
     assert fingerprint(other) == fingerprint(PAYLOAD)
     assert len(other) == len(PAYLOAD)
     assert other != PAYLOAD

@@ -1,7 +1,7 @@
-"""Service requests are refused as the real control API of Docker 20.10.24 refuses them.
+"""Service requests are refused as by the real control API of Docker 20.10.24.
 
-`tests/data/service-validation.jsonl` holds sequences of calls on an empty store with the answers
-(gRPC code and text) that the swarmkit inside that engine gave; ids stand as `<id of service X>`.
+`tests/data/service-validation.jsonl` holds sequences of calls on an empty store, with the responses
+(gRPC code and text) of that engine's swarmkit. Ids are written as `<id of service X>`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from simswarm.swarm.model.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.store import Put, Store, by_name
 from simswarm.swarm.wire.control import CallFailed, CreateService, RemoveService, UpdateService
 
@@ -61,7 +61,7 @@ class Bench:
         self.index = 1
         self.answered: list = []
         self.store = Store(self, lambda: Now(0, 5))
-        self.api = ControlApi(self.store, Entropy(1), self, self, rules_of(engine))
+        self.api = ControlApi(self.store, Entropy(1), self, self, get_version_rules(engine))
         ingress = Network("ingress", NetworkSpec("ingress", ingress=True))
         self.store.apply([Put(ingress)], self.index)
 
@@ -76,13 +76,13 @@ class Bench:
         self.store.apply(changes, self.index)
         self.store.finish()
 
-    def answer(self, ticket, result) -> None:
+    def respond(self, ticket, result) -> None:
         self.answered.append(result)
 
     def manager_statuses(self):
         return ()
 
-    def member_of(self, node):
+    def find_raft_member(self, node):
         return None
 
     def can_remove(self, member):
@@ -176,7 +176,7 @@ def request(bench: Bench, call: dict):
 
 
 @pytest.mark.parametrize("case", CASES, ids=[str(case["case"]) for case in CASES])
-def test_api07_api08_api11_answers_are_those_of_the_real_control_api(case):
+def test_api07_api08_api11_responses_are_those_of_the_real_control_api(case):
     bench = Bench()
     for call, expected in zip(case["calls"], case["results"], strict=True):
         answer = bench.ask(request(bench, call))
@@ -189,7 +189,7 @@ def test_api07_api08_api11_answers_are_those_of_the_real_control_api(case):
         assert answer == CallFailed(CODES[expected["code"]], text), call
 
 
-def test_the_cases_cover_what_can_be_refused():
+def test_the_cases_cover_every_refusal():
     texts = {
         result.get("message", "").split("'")[0] for case in CASES for result in case["results"]
     }

@@ -11,23 +11,23 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.manager.replica import encode_objects, objects_of
+from simswarm.swarm.manager.replica import decode_objects, encode_objects
 from simswarm.swarm.pki.encryption import PLAIN, KeyEncrypter
 from simswarm.swarm.raft.messages import Membership, Snapshot
 from simswarm.swarm.raftmember.group import Capture
 from simswarm.swarm.raftmember.snapshots import (
     CHUNK_BYTES,
     SnapshotHeader,
+    encode_snapshot_records,
     read_snapshot,
-    snapshot_name,
-    snapshot_records,
-    split_data,
+    snapshot_file_name,
+    split_snapshot_data,
 )
 from simswarm.swarm.store.tables import KINDS
 from tests.swarm.manager.trio import Trio, create
 
 MEMBERS = Membership((1, 2, 3))
-NAME = snapshot_name(9)
+NAME = snapshot_file_name(9)
 SMALL = Snapshot(9, 2, MEMBERS, b"x" * 99)
 LARGE = Snapshot(9, 2, MEMBERS, bytes(range(256)) * (CHUNK_BYTES // 200))
 
@@ -58,7 +58,7 @@ def test_mgr20_a_store_in_slices_is_the_same_store(trio, size):
     store = trio.manager("m1").store
     data = encoded(encode_objects(store.capture()[1], size))
     expected = [item for kind in KINDS.values() for item in store.find(kind)]
-    assert list(objects_of(data)) == expected
+    assert list(decode_objects(data)) == expected
 
 
 def test_all_managers_encode_the_same_bytes(trio):
@@ -66,7 +66,7 @@ def test_all_managers_encode_the_same_bytes(trio):
     assert len(images) == 1
 
 
-def test_the_store_may_go_on_while_a_capture_is_encoded():
+def test_the_store_may_continue_while_a_capture_is_encoded():
     trio = Trio()
     trio.ask("m1", create("first"))
     store = trio.manager("m1").store
@@ -74,24 +74,24 @@ def test_the_store_may_go_on_while_a_capture_is_encoded():
     before = [item for kind in KINDS.values() for item in store.find(kind)]
     next(encoder)
     trio.ask("m1", create("second"))
-    assert list(objects_of(encoded(encoder))) == before
+    assert list(decode_objects(encoded(encoder))) == before
 
 
 def test_the_newest_snapshot_counts_and_older_files_are_named():
     by = encrypter()
     older = msgspec.structs.replace(SMALL, index=8)
     disk = {
-        NAME: frame_file(snapshot_records(SMALL, by)),
-        snapshot_name(8): frame_file(snapshot_records(older, by)),
+        NAME: frame_file(encode_snapshot_records(SMALL, by)),
+        snapshot_file_name(8): frame_file(encode_snapshot_records(older, by)),
         "wal/0000000000000001": b"",
     }
-    assert read_snapshot(disk, by) == (SMALL, (snapshot_name(8),))
+    assert read_snapshot(disk, by) == (SMALL, (snapshot_file_name(8),))
     assert read_snapshot({}, by) == (None, ())
 
 
 @given(st.data())
 def test_a_snapshot_that_is_cut_or_damaged_is_refused(data):
-    content = frame_file(snapshot_records(SMALL, encrypter()))
+    content = frame_file(encode_snapshot_records(SMALL, encrypter()))
     if data.draw(st.booleans()):
         damaged = content[: data.draw(st.integers(0, len(content) - 1))]
     else:
@@ -104,10 +104,10 @@ def test_a_snapshot_that_is_cut_or_damaged_is_refused(data):
 
 
 def test_moved_swapped_and_foreign_records_are_refused():
-    records = snapshot_records(SMALL, encrypter())
-    larger = snapshot_records(LARGE, encrypter())
+    records = encode_snapshot_records(SMALL, encrypter())
+    larger = encode_snapshot_records(LARGE, encrypter())
     for name, some, by in (
-        (snapshot_name(8), records, encrypter()),
+        (snapshot_file_name(8), records, encrypter()),
         (NAME, (larger[0], larger[2], larger[1]), encrypter()),
         (NAME, larger[:2], encrypter()),
         (NAME, records, encrypter(b"o" * 32)),
@@ -119,8 +119,8 @@ def test_moved_swapped_and_foreign_records_are_refused():
 
 
 @pytest.mark.parametrize("field", ["format", "index", "chunks", "checksum"])
-def test_every_field_of_a_head_is_believed_only_if_it_fits(field):
-    records = list(snapshot_records(SMALL, PLAIN))
+def test_every_field_of_a_header_is_validated(field):
+    records = list(encode_snapshot_records(SMALL, PLAIN))
     head = msgspec.msgpack.decode(PLAIN.decrypt(records[0], b""), type=SnapshotHeader)
     changed = msgspec.structs.replace(head, **{field: getattr(head, field) + 1})
     records[0] = PLAIN.encrypt(msgspec.msgpack.encode(changed), b"")
@@ -129,17 +129,17 @@ def test_every_field_of_a_head_is_believed_only_if_it_fits(field):
 
 
 def test_a_large_snapshot_is_stored_in_chunks():
-    records = snapshot_records(LARGE, encrypter())
-    assert len(records) == 1 + len(split_data(LARGE.data)) > 2
+    records = encode_snapshot_records(LARGE, encrypter())
+    assert len(records) == 1 + len(split_snapshot_data(LARGE.data)) > 2
     assert read_snapshot({NAME: frame_file(records)}, encrypter()) == (LARGE, ())
 
 
 def test_an_object_of_an_unknown_kind_is_refused():
     with pytest.raises(StorageCorrupt, match="unknown kind"):
-        objects_of(frame_file((b"\x91\x92\x63\x01",)))
+        decode_objects(frame_file((b"\x91\x92\x63\x01",)))
 
 
 @pytest.mark.parametrize("data", [b"", b"\x02", frame_file((b"\x90",))[:-1]])
-def test_data_that_is_not_whole_is_refused(data):
+def test_incomplete_data_is_refused(data):
     with pytest.raises(StorageCorrupt):
-        objects_of(data)
+        decode_objects(data)

@@ -1,4 +1,4 @@
-"""The leader's records say what committed: once, in order, with the documented fields."""
+"""The leader traces each committed change once, in order, with the documented fields."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ TASK = Task(
 )  # fmt: skip
 
 
-def test_a_new_task_comes_from_nothing():
+def test_a_new_task_has_no_previous_state():
     (record,) = Watched().apply(TASK)
     assert record == (
         "task.state",
@@ -104,7 +104,7 @@ def test_a_change_of_desired_state_alone_stays_where_it_is():
     assert (record[1]["from"], record[1]["to"], record[1]["desired"]) == ("new", "new", "shutdown")
 
 
-def test_a_new_explanation_is_a_kind_of_its_own_and_nothing_else_is_recorded():
+def test_a_new_pending_reason_has_its_own_kind_and_nothing_else_is_recorded():
     watched = Watched()
     watched.apply(TASK)
     why = replace(TASK.status, error="no suitable node (insufficient resources on 3 nodes)")
@@ -200,7 +200,7 @@ def test_only_the_leader_records():
     assert "service.spec" not in kinds["m2"] | kinds["m3"]
 
 
-def test_what_its_predecessor_could_not_commit_is_recorded_by_the_new_leader():
+def test_a_new_leader_records_the_entries_that_its_predecessor_could_not_commit():
     trio = Trio()
     # The entry reaches m2 and m3; m1 never learns of it and dies.
     trio.cut.update({("m2", "m1"), ("m3", "m1")})
@@ -212,7 +212,7 @@ def test_what_its_predecessor_could_not_commit_is_recorded_by_the_new_leader():
     assert [(record["service"], record["action"]) for record in recorded] == [("web", "create")]
 
 
-def test_what_two_leaders_record_of_one_entry_is_kept_once():
+def test_an_entry_recorded_by_two_leaders_is_kept_once():
     trio = Trio()
     trio.cut.add(("m1", "m2"))
     number = trio.call("m1", create())

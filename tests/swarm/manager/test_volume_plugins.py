@@ -1,4 +1,4 @@
-"""The leader asks plugins for what cluster volumes need: swarmkit's own manager_test.go of csi."""
+"""The leader's calls to CSI plugins, following swarmkit's csi/manager_test.go."""
 
 from __future__ import annotations
 
@@ -58,7 +58,9 @@ class Bench(bench.Bench):
 
 
 def on(*publications: tuple[str, PublishState]) -> Volume:
-    return replace(MADE, publications=tuple(Publication(*one) for one in publications))
+    return replace(
+        MADE, publications=tuple(Publication(*publication) for publication in publications)
+    )
 
 
 def test_api23_a_volume_is_made_by_its_plugin_after_it_was_asked_for():
@@ -69,42 +71,45 @@ def test_api23_a_volume_is_made_by_its_plugin_after_it_was_asked_for():
     assert bench.asked == {}
 
 
-def test_what_was_left_by_an_earlier_leader_is_taken_up():
+def test_a_new_leader_resumes_unfinished_volume_operations():
     assert Bench(NEW).answer().operation == "create"
     assert Bench(on(("n1", PUBLISHED))).asked == {}
 
 
-def test_api23_a_volume_is_brought_to_nodes_and_taken_back():
+def test_api23_a_volume_is_published_to_nodes_and_unpublished():
     bench = Bench(on(("n1", PENDING), ("n2", LETTING_GO), ("n3", PUBLISHED)))
     assert bench.answer() == CallVolumePlugin("ebs", "publish", "data", "n1")
     assert bench.answer() == CallVolumePlugin("ebs", "unpublish", "data", "n2")
     assert bench.volume.publications == (Publication("n1", PUBLISHED), Publication("n3", PUBLISHED))
 
 
-def test_what_fails_is_said_and_tried_again():
+def test_a_failure_is_reported_and_retried():
     bench = Bench(on(("n1", PENDING)))
     bench.answer(Failed("no room"))
-    assert bench.volume.publication_on("n1") == Publication(
+    assert bench.volume.find_publication("n1") == Publication(
         "n1", PENDING, "error publishing volume: no room"
     )
     bench.run(0.19)
     assert bench.asked == {}
     bench.run(0.01)
     bench.answer()
-    assert bench.volume.publication_on("n1") == Publication("n1", PUBLISHED)
+    assert bench.volume.find_publication("n1") == Publication("n1", PUBLISHED)
 
 
-def test_what_happens_while_the_plugin_works_is_kept():
+def test_changes_during_a_plugin_call_are_kept():
     bench = Bench(on(("n1", PENDING)))
     bench.put(on(("n1", PENDING), ("n2", PENDING)))
     assert bench.answer().node == "n1"
-    assert bench.volume.publication_on("n2") is not None
+    assert bench.volume.find_publication("n2") is not None
     assert bench.answer().node == "n2"
-    assert [one.state for one in bench.volume.publications] == [PUBLISHED, PUBLISHED]
+    assert [publication.state for publication in bench.volume.publications] == [
+        PUBLISHED,
+        PUBLISHED,
+    ]
 
 
 @pytest.mark.parametrize("volume", [NEW, MADE])
-def test_api23_a_volume_that_is_to_go_is_gone_when_its_plugin_says_so(volume):
+def test_api23_a_volume_pending_deletion_is_removed_when_its_plugin_confirms(volume):
     bench = Bench(replace(volume, pending_delete=True))
     if volume is NEW:
         assert bench.answer().operation == "create"

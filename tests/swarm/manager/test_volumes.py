@@ -1,4 +1,4 @@
-"""Cluster volumes at the control API: what may be, what stays, what stands in the way."""
+"""Cluster volumes in the control API: validation, immutable fields, and removal while in use."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def refusal(result) -> str:
         ),
     ],
 )
-def test_api23_what_is_no_volume_is_refused(change, text):
+def test_api23_an_invalid_volume_is_refused(change, text):
     bench = Bench("23.0")
     refused = bench.ask(CreateVolume(replace(SPEC, **change)))
     assert refusal(refused) == f"invalid argument: {text}"
@@ -78,7 +78,7 @@ def test_api23_a_volume_is_kept_under_a_name_of_its_own():
     assert taken == "unknown: name conflicts with an existing object"
 
 
-def test_api23_volumes_are_listed_by_what_passes_every_filter():
+def test_api23_listed_volumes_match_every_filter():
     bench = Bench("23.0")
     data = create(bench)
     logs = create(bench, replace(SPEC, name="logs", driver=Driver("nfs")))
@@ -86,7 +86,7 @@ def test_api23_volumes_are_listed_by_what_passes_every_filter():
     def listed(**filters) -> list[str]:
         found = bench.ask(ListVolumes(**filters))
         assert isinstance(found, VolumeList)
-        return sorted(one.spec.name for one in found.volumes)
+        return sorted(volume.spec.name for volume in found.volumes)
 
     assert listed() == listed(groups=("fast",)) == ["data", "logs"]
     assert listed(names=("data",)) == listed(prefixes=(data.id[:9],)) == ["data"]

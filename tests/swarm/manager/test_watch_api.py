@@ -1,4 +1,4 @@
-"""The changes of a manager's store, followed from outside."""
+"""The watch API, which streams the changes of a manager's store to clients."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def told(messages: list) -> list[tuple[WatchAction, str]]:
     return [(event.action, event.id) for message in messages for event in message.events]
 
 
-def test_agt12_a_watch_says_that_it_stands_and_then_what_every_commit_did():
+def test_agt12_a_watch_confirms_its_start_and_then_reports_every_commit():
     trio = Trio()
     said = follow(trio, Watch((WatchEntry("Node", (CREATE,)),)))
     assert said == [WatchMessage()]
@@ -113,7 +113,7 @@ def test_agt12_several_actions_can_be_asked_for():
         ([WatchEntry("Node", ids=("x",)), WatchEntry("Task", node_ids=("east2",))], "t2 t3"),
     ],
 )
-def test_agt12_what_is_told_passes_all_filters_of_one_entry(entries, seen):
+def test_agt12_reported_changes_match_all_filters_of_one_entry(entries, seen):
     trio = Trio(1)
     said = follow(trio, Watch(tuple(entries)))
     change(
@@ -126,7 +126,7 @@ def test_agt12_what_is_told_passes_all_filters_of_one_entry(entries, seen):
     assert " ".join(id for _, id in told(said)) == seen
 
 
-def test_agt12_what_an_object_was_before_is_told_if_it_is_asked_for():
+def test_agt12_the_old_object_is_included_on_request():
     trio = Trio(1)
     entries = (WatchEntry("Node", (UPDATE,)),)
     plain, full = follow(trio, Watch(entries)), follow(trio, Watch(entries, old_objects=True))
@@ -137,7 +137,7 @@ def test_agt12_what_an_object_was_before_is_told_if_it_is_asked_for():
     assert (both.object, both.old.role) == (event.object, NodeRole.WORKER)
 
 
-def test_agt12_any_manager_answers_also_without_a_leader():
+def test_agt12_any_manager_responds_even_without_a_leader():
     trio = Trio()
     said = follow(trio, Watch((WatchEntry("Node"),)), "m3")
     before = change(trio, a_node("n1"))
@@ -151,7 +151,7 @@ def test_a_watch_ends_with_its_client_or_its_manager():
     trio = Trio(1)
     entries = (WatchEntry("Node"),)
     gone, stays = follow(trio, Watch(entries)), follow(trio, Watch(entries))
-    trio.step("m1", lambda m: m.call_cancelled(1))
+    trio.step("m1", lambda m: m.on_call_cancelled(1))
     change(trio, a_node("n1"))
     assert (len(gone), len(stays)) == (1, 2)
     trio.step("m1", lambda m: m.shutdown())
@@ -184,7 +184,7 @@ def test_nobody_sees_secrets_or_keys_in_a_watch():
         (WatchEntry("Task", roles=(NodeRole.WORKER,)), "conflicting filters specified"),
     ],
 )
-def test_what_makes_no_sense_is_refused(entry, text):
+def test_invalid_arguments_are_refused(entry, text):
     assert follow(Trio(1), Watch((entry,))) == [CallFailed("invalid argument", text)]
 
 
@@ -197,19 +197,19 @@ def test_mgr09_changes_between_two_versions_are_those_that_were_made():
     for number in range(1, 11):
         change(trio, a_node(f"n{number}"))
     replica, store = trio.manager("m1").replica, trio.manager("m1").store
-    assert replica.changes_between(start, start) == []
-    whole = replica.changes_between(start, start + 10)
+    assert replica.list_commits_between(start, start) == []
+    whole = replica.list_commits_between(start, start + 10)
     assert [commit.index for commit in whole] == list(range(start + 1, start + 11))
     assert [commit.changes for commit in whole] == [
         (Put(store.get(Node, f"n{number}")),) for number in range(1, 11)
     ]
-    assert replica.changes_between(start + 2, start + 6) == whole[2:6]
+    assert replica.list_commits_between(start + 2, start + 6) == whole[2:6]
     version = change(trio, gone=[a_node("n0")])
-    (last,) = replica.changes_between(version - 1, version)
+    (last,) = replica.list_commits_between(version - 1, version)
     assert last.changes == (Remove("Node", "n0"),)
 
 
-def test_mgr09_what_is_no_version_or_compacted_has_no_changes():
+def test_mgr09_an_invalid_or_compacted_version_has_no_changes():
     trio = Trio(raft=SOME)
     for number in range(40):
         change(trio, a_node(f"n{number}"))
@@ -217,14 +217,14 @@ def test_mgr09_what_is_no_version_or_compacted_has_no_changes():
         replica = trio.manager(name).replica
         newest, oldest = replica.store.index, replica.consensus.raw.raft.log.compacted_index
         assert 0 < oldest < newest
-        assert len(replica.changes_between(oldest, newest)) == newest - oldest
+        assert len(replica.list_commits_between(oldest, newest)) == newest - oldest
         for after, to, text in (
             (newest, oldest, "versions are out of order"),
             (oldest, newest + 1, "last version is out of bounds"),
             (oldest - 1, newest, "requested index is unavailable due to compaction"),
         ):
             with pytest.raises(NoHistory) as raised:
-                replica.changes_between(after, to)
+                replica.list_commits_between(after, to)
             assert str(raised.value) == text
         refused = follow(trio, Watch((), resume_from=oldest - 1), name)
         assert refused == [
@@ -234,7 +234,7 @@ def test_mgr09_what_is_no_version_or_compacted_has_no_changes():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_agt12_mgr09_a_resumed_watch_tells_what_was_missed_and_goes_on(seed):
+def test_agt12_mgr09_a_resumed_watch_replays_missed_changes_and_continues(seed):
     """Whoever comes late hears the same as who was there, back to where the log begins."""
     trio, chance = Trio(3, raft=SOME), random.Random(seed)
     request = Watch((WatchEntry("Node"), WatchEntry("Service")))

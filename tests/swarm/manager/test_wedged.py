@@ -1,9 +1,9 @@
-"""A leader whose store stands still, while its heartbeats are answered, gives leadership away."""
+"""A leader whose store is stuck transfers leadership, even though its heartbeats succeed."""
 
 from __future__ import annotations
 
 import simswarm
-from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store import Store
@@ -11,29 +11,33 @@ from tests.swarm.manager.trio import Trio, create
 
 
 def test_mgr05_a_leader_whose_writes_reach_too_few_hands_over_and_nothing_is_lost():
-    run = simswarm.run(shipped_scenarios()["wedged-leader"])
+    run = simswarm.run(list_shipped_scenarios()["wedged-leader"])
     assert run.verdict == "pass"
     story = run.story()
     told = next(
         number
         for number, line in enumerate(story)
-        if "m1's store has stood still for 30 s: it hands over to m2" in line
+        if "m1's store has been stalled for 30 s: leadership passes to m2" in line
     )
     after = "\n".join(story[told:])
     assert "m2 is leader, term 2" in after
     assert "web 2 -> 4 tasks" in after
 
 
-def test_a_leader_that_keeps_its_office_is_found(monkeypatch):
+def test_a_wedged_leader_that_does_not_step_down_is_detected(monkeypatch):
     """The planted bug: nobody looks for how long the store has stood still."""
     monkeypatch.setattr(Store, "is_wedged", lambda _: False)
-    run = simswarm.run(shipped_scenarios()["wedged-leader"])
+    run = simswarm.run(list_shipped_scenarios()["wedged-leader"])
     assert run.verdict == "fail"
-    broken = {one["name"] for one in run.result["expectations"] if one["verdict"] == "fail"}
+    broken = {
+        expectation["name"]
+        for expectation in run.result["expectations"]
+        if expectation["verdict"] == "fail"
+    }
     assert broken == {"the leader hands over", "the change is made all the same"}
 
 
-def test_mgr05_while_nobody_can_take_over_it_is_tried_once_a_minute():
+def test_mgr05_a_transfer_is_retried_once_a_minute_while_no_member_can_take_over():
     """Followers whose disks stand still answer heartbeats, but hold nothing that is new."""
     trio = Trio()
     trio["m2"].held = trio["m3"].held = True

@@ -1,7 +1,7 @@
-"""Managers joined by a hand-written driver: messages and writes in order, time by hand.
+"""A test driver that connects managers, with ordered messages and writes, and a manual clock.
 
-Writes end at once unless a disk is `held`; messages pass at once unless a link is `cut`; a
-message to a manager that is down breaks the stream. Everything is encoded and decoded on the way.
+Writes complete at once unless a disk is `held`, and messages are delivered at once unless a link is
+`cut`. A message to a manager that is down breaks the stream. Every message is encoded and decoded.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from simswarm.swarm.base.effects import (
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import SECOND, Now
-from simswarm.swarm.manager.ca.bootstrap import NewSwarm, create_cluster_ca
+from simswarm.swarm.manager.ca.bootstrap import InitialSwarmState, create_cluster_ca
 from simswarm.swarm.manager.control_loops import LeaderLoops
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.manager.routing import Route
@@ -47,7 +47,7 @@ WALL = 1_767_225_600 * SECOND
 
 
 @lru_cache
-def new_swarm(seed: int = 1) -> NewSwarm:
+def new_swarm(seed: int = 1) -> InitialSwarmState:
     """Return the CA and keys of a new swarm."""
     return create_cluster_ca("cluster-1", Entropy(seed, "/founding"), WALL)
 
@@ -88,7 +88,7 @@ class FakeLoop:
     def receive(self, route: Route, identity: Identity, message: Any) -> None:
         self.received.append((route, message))
 
-    def peer_lost(self, via: str) -> None:
+    def on_peer_lost(self, via: str) -> None:
         self.lost.append(via)
 
 
@@ -231,7 +231,7 @@ class Trio:
                 Channel.BULK,
                 Channel.CALLS,
             ):
-                self.step(other.name, lambda m, c=channel: m.peer_lost(name, c))
+                self.step(other.name, lambda m, c=channel: m.on_peer_lost(name, c))
 
     def step(self, name: str, give: Callable[[Manager], object]) -> None:
         """One step of one manager."""
@@ -278,14 +278,14 @@ class Trio:
             at, name, key = min(due)
             self.now = max(self.now, at)
             del self.hosts[name].timers[key]
-            self.step(name, lambda m, k=key: m.timer(k))
+            self.step(name, lambda m, k=key: m.on_timer(k))
         self.now = end
 
     def call(self, name: str, request: Any) -> int:
         self.calls += 1
         number = self.calls
         call = Call(number, Identity("client"), codec.encode(request))
-        self.step(name, lambda m: m.call(call))
+        self.step(name, lambda m: m.on_client_call(call))
         return number
 
     def ask(self, name: str, request: Any) -> Any:
@@ -306,7 +306,7 @@ class Trio:
         if host is None or (source, send.target) in self.cut:
             return
         if host.manager is None:
-            self.step(source, lambda m: m.peer_lost(send.target, send.channel))
+            self.step(source, lambda m: m.on_peer_lost(send.target, send.channel))
             return
         message = codec.decode(send.frame)
         taken: list[bool] = []
@@ -321,13 +321,13 @@ class Trio:
         write = host.unsynced.popleft()
         written = Written(write.token, host.failing, write.owner)
         if host.failing is not None:
-            self.step(host.name, lambda m: m.written(written))
+            self.step(host.name, lambda m: m.on_disk_write_done(written))
             return
         self._store(host, write)
         free = [send for send in host.waiting if send.after <= write.token]
         host.waiting = [send for send in host.waiting if send.after > write.token]
         self.wire.extend((host.name, send) for send in free)
-        self.step(host.name, lambda m: m.written(written))
+        self.step(host.name, lambda m: m.on_disk_write_done(written))
 
     @staticmethod
     def _store(host: Host, write: Write) -> None:

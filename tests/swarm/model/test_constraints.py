@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.model.constraints import fold, label_key, node_matches, parse, satisfies
+from simswarm.swarm.model.constraints import fold, node_matches, parse, parse_label_key, satisfies
 from simswarm.swarm.model.objects import Node, NodeDescription, NodeStatus
 from simswarm.swarm.model.specs import NodeRole, NodeSpec
 
@@ -40,7 +40,7 @@ def matches(expression: str, node: Node = NODE) -> bool:
         ("node.id==!=a", "value '!=a' is invalid"),
     ],
 )
-def test_sch32_what_can_not_be_read_is_refused_in_swarms_words(expression, message):
+def test_sch32_an_invalid_constraint_is_refused_with_swarmkits_message(expression, message):
     with pytest.raises(InvalidSpec) as refused:
         parse(["node.role==manager", expression])
     assert refused.value.message == message
@@ -94,7 +94,7 @@ def test_sch31_all_expressions_must_hold():
     assert node_matches((), NODE)
 
 
-def test_expressions_that_can_not_be_read_ask_nothing_of_a_node():
+def test_unparsable_expressions_match_every_node():
     assert satisfies(["nonsense"], NODE)
     assert satisfies([], NODE)
     assert not satisfies(["node.id==other"], NODE)
@@ -107,9 +107,9 @@ def test_case_is_folded_as_unicode_does():
 
 
 def test_a_label_key_keeps_its_case():
-    assert label_key("Engine.Labels.Zone") == label_key("engine.labels.Zone")
-    assert label_key("node.labels.") is None
-    assert label_key("node.role") is None
+    assert parse_label_key("Engine.Labels.Zone") == parse_label_key("engine.labels.Zone")
+    assert parse_label_key("node.labels.") is None
+    assert parse_label_key("node.role") is None
 
 
 keys = st.sampled_from(["node.id", "node.hostname", "node.role", "node.labels.disk", "node.ip"])
@@ -126,17 +126,17 @@ def test_equal_and_unequal_are_opposites_but_for_unreadable_addresses(key, word)
 
 
 @given(words, st.text(alphabet=" \t", max_size=3), st.text(alphabet=" \t", max_size=3))
-def test_space_around_operators_means_nothing(word, before, after):
+def test_whitespace_around_operators_is_ignored(word, before, after):
     assert parse([f"node.id{before}=={after}{word}"]) == parse([f"node.id=={word}"])
 
 
 @given(words)
-def test_case_means_nothing(word):
+def test_matching_is_case_insensitive(word):
     assert matches(f"node.id=={word.upper()}") == matches(f"node.id=={word.lower()}")
 
 
 @given(st.text(max_size=20))
-def test_any_text_is_read_or_refused(text):
+def test_any_string_is_read_or_refused(text):
     try:
         parsed = parse([text])
     except InvalidSpec:

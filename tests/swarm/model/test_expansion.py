@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.swarm.agent.container import container_config
+from simswarm.swarm.agent.container import build_container_config
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.expansion import expand_templates
@@ -37,7 +37,7 @@ def test_each_task_gets_its_own_values():
         mounts=(Mount("volume", "data-{{.Task.Slot}}", "/{{.Service.Name}}"),),
         hostname="{{.Service.Name}}-{{.Task.Slot}}",
     )
-    config = container_config(task, NODE)
+    config = build_container_config(task, NODE)
     assert config.env == ("WHERE=host-1/n1", "PLAIN", "T=front")
     assert config.hostname == f"{task.service_name}-3"
     (mount,) = expand_templates(task, NODE).mounts
@@ -60,7 +60,7 @@ def test_a_global_service_has_its_node_for_a_slot():
         ),
     ],
 )
-def test_what_is_wrong_is_said_in_swarms_words(spec, words):
+def test_an_invalid_template_gets_swarmkits_error(spec, words):
     with pytest.raises(InvalidSpec) as raised:
         expand_templates(task_of(**spec), NODE)
     assert words in raised.value.message

@@ -1,11 +1,18 @@
-"""Generic resources: claiming, giving back, and the laws of both."""
+"""Generic resources: claiming, releasing, and the properties of both."""
 
 from __future__ import annotations
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simswarm.swarm.model.resources import claim, consume, fits, has_enough, has_resource, reclaim
+from simswarm.swarm.model.resources import (
+    can_satisfy_reservation,
+    claim,
+    consume,
+    contains_assigned_resource,
+    fits,
+    reclaim,
+)
 from simswarm.swarm.model.specs import GenericResource, Resources
 
 GPUS = (GenericResource("gpu", value="a"), GenericResource("gpu", value="b"))
@@ -16,7 +23,7 @@ def want(kind: str, count: int) -> GenericResource:
     return GenericResource(kind, count)
 
 
-def test_named_pieces_are_taken_in_order():
+def test_named_resources_are_taken_in_order():
     left, taken = claim(GPUS, (want("gpu", 1),))
     assert (left, taken) == (GPUS[1:], GPUS[:1])
 
@@ -33,19 +40,19 @@ def test_a_claim_that_fails_takes_nothing():
 
 
 def test_a_reservation_must_be_a_count():
-    assert not has_enough(GPUS, GPUS[0])
+    assert not can_satisfy_reservation(GPUS, GPUS[0])
     assert claim(GPUS, GPUS[:1]) == (GPUS, ())
 
 
 def test_enough_means_as_many_as_wanted():
-    assert has_enough(GPUS, want("gpu", 2))
-    assert not has_enough(GPUS, want("gpu", 3))
-    assert has_enough(APPLES, want("apple", 5))
-    assert not has_enough(APPLES, want("apple", 6))
-    assert not has_enough((), want("gpu", 1))
+    assert can_satisfy_reservation(GPUS, want("gpu", 2))
+    assert not can_satisfy_reservation(GPUS, want("gpu", 3))
+    assert can_satisfy_reservation(APPLES, want("apple", 5))
+    assert not can_satisfy_reservation(APPLES, want("apple", 6))
+    assert not can_satisfy_reservation((), want("gpu", 1))
 
 
-def test_what_is_given_back_never_exceeds_the_offer():
+def test_released_resources_never_exceed_the_capacity():
     assert reclaim((want("apple", 4),), (want("apple", 3),), APPLES) == APPLES
     assert reclaim((), (want("apple", 3),), APPLES) == (want("apple", 3),)
     assert reclaim((), GPUS[:1], ()) == ()
@@ -53,12 +60,12 @@ def test_what_is_given_back_never_exceeds_the_offer():
     assert reclaim((), (GenericResource("gpu", value="c"),), GPUS) == ()
 
 
-def test_a_held_piece_is_looked_for_by_name_or_by_count():
-    assert has_resource(GPUS[0], GPUS)
-    assert not has_resource(GenericResource("gpu", value="c"), GPUS)
-    assert has_resource(want("apple", 5), APPLES)
-    assert not has_resource(want("apple", 4), APPLES)
-    assert not has_resource(want("gpu", 1), GPUS)
+def test_a_claimed_resource_is_looked_up_by_name_or_by_count():
+    assert contains_assigned_resource(GPUS[0], GPUS)
+    assert not contains_assigned_resource(GenericResource("gpu", value="c"), GPUS)
+    assert contains_assigned_resource(want("apple", 5), APPLES)
+    assert not contains_assigned_resource(want("apple", 4), APPLES)
+    assert not contains_assigned_resource(want("gpu", 1), GPUS)
 
 
 def test_consuming_ignores_a_kind_whose_type_has_changed():
@@ -83,7 +90,7 @@ pools = st.one_of(
 def test_giving_back_all_that_was_claimed_restores_the_pool(offered, wanted):
     available, held = offered, []
     for count in wanted:
-        if has_enough(available, want("k", count)):
+        if can_satisfy_reservation(available, want("k", count)):
             available, taken = claim(available, (want("k", count),))
             assert sum(piece.count or 1 for piece in taken) == count
             held.append(taken)

@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 
 from simswarm.runner.results.result import NOT_MODELLED
-from simswarm.swarm.model.versions import SINCE, Rules, release, rules_of, version
+from simswarm.swarm.model.versions import SINCE, Rules, get_version_rules, release, version
 
 CARD = Path(__file__).resolve().parents[3] / "docs" / "model-card.md"
 
 
 def test_rules_follow_the_version_of_the_engine() -> None:
-    assert rules_of("20.10") == rules_of("20.10.24") == Rules()
-    assert rules_of("23.0.1") == Rules(cluster_volumes=True, new_capabilities=True)
-    assert rules_of("23").remove_tasks_of_removed_jobs, "23 is the newest 23"
-    assert not rules_of("25.0.2").accept_larger_counts
-    assert rules_of("25.0.3").accept_larger_counts
-    assert all(getattr(rules_of("29.8.0"), rule) for rule in SINCE)
+    assert get_version_rules("20.10") == get_version_rules("20.10.24") == Rules()
+    assert get_version_rules("23.0.1") == Rules(cluster_volumes=True, new_capabilities=True)
+    assert get_version_rules("23").remove_tasks_of_removed_jobs, "23 is the newest 23"
+    assert not get_version_rules("25.0.2").accept_larger_counts
+    assert get_version_rules("25.0.3").accept_larger_counts
+    assert all(getattr(get_version_rules("29.8.0"), rule) for rule in SINCE)
 
 
 def test_a_series_means_its_last_release() -> None:
@@ -33,15 +33,15 @@ def test_a_series_means_its_last_release() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "newest", "20..10", "1.2.3.4"])
-def test_what_is_no_version_is_none(text: str) -> None:
+def test_an_invalid_version_parses_as_none(text: str) -> None:
     assert version(text) is None
 
 
-def test_the_model_card_has_what_results_say_is_not_modelled() -> None:
+def test_the_model_card_lists_everything_that_results_call_unmodeled() -> None:
     card = " ".join(CARD.read_text().split())
     assert [one for one in NOT_MODELLED if f"- {one}" not in card] == []
 
 
-def test_the_model_card_tells_of_every_change() -> None:
+def test_the_model_card_documents_every_change() -> None:
     versions = re.findall(r"^\| ([0-9.]+) \| .+ \| .+ \|$", CARD.read_text(), re.MULTILINE)
     assert versions == [".".join(map(str, since)) for since in SINCE.values()]

@@ -1,4 +1,4 @@
-"""A swarm of whole nodes in memory: messages, writes and an engine with fixed delays, one heap."""
+"""An in-memory swarm of complete nodes, with fixed delays and a single event queue."""
 
 from __future__ import annotations
 

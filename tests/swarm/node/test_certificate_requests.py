@@ -1,4 +1,4 @@
-"""A machine alone with its requests for certificates; we are the managers that it asks."""
+"""One node's certificate requests, with the test acting as the managers."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Machine:
                 case Send(target, frame):
                     asked.append((target, codec.decode(frame)))
                 case Write(token=token):
-                    self.enrolment.written(token)
+                    self.enrolment.on_written(token)
                 case SetTimer(key):
                     self.timer = key.name
         return asked
@@ -90,23 +90,23 @@ def test_crt06_a_node_waits_for_its_certificate_wherever_it_can_ask():
     request = machine.is_known()
     assert machine.waits() == [], "no answer: after a while it asks again"
     assert machine.waits() == [("m2", GetCertificate("n1"))], "it is known, and no second node"
-    machine.enrolment.peer_lost("m2")
+    machine.enrolment.on_peer_lost("m2")
     machine.asks()
     assert machine.waits() == [("m1", GetCertificate("n1"))]
     machine.hears("m1", issued(request))
     assert [own.node_id for own in machine.told] == ["n1"]
 
 
-def test_crt06_a_refusal_ends_it():
+def test_crt06_a_refusal_ends_the_certificate_request():
     machine = Machine()
     machine.asks()
     machine.hears("m1", RootCertificate(ROOT.certificate))
     assert machine.hears("m1", CertificateRefused("invalid argument", TOKEN_NEEDED)) == []
-    assert (machine.enrolment.phase, machine.enrolment.why) == (Phase.FAILED, TOKEN_NEEDED)
+    assert (machine.enrolment.phase, machine.enrolment.last_error) == (Phase.FAILED, TOKEN_NEEDED)
     assert machine.waits() == []
 
 
-def test_a_node_that_was_removed_before_it_was_in_asks_anew():
+def test_a_node_that_was_removed_while_joining_requests_a_new_certificate():
     machine = Machine()
     machine.is_known()
     machine.hears("m1", CertificateRefused("not found", "node n1 not found"))
@@ -114,7 +114,7 @@ def test_a_node_that_was_removed_before_it_was_in_asks_anew():
     assert (target, type(request)) == ("m2", IssueCertificate)
 
 
-def test_crt16_each_change_is_told_once():
+def test_crt16_each_change_is_reported_once():
     machine = Machine()
     machine.hears("m1", issued(machine.is_known()))
     (first,) = machine.told

@@ -43,7 +43,7 @@ def test_crt21_encrypted_credentials_need_the_unlock_key():
 
 
 @given(st.data())
-def test_crt02_crt21_half_a_file_or_a_changed_one_is_none(data):
+def test_crt02_crt21_a_truncated_or_modified_file_is_refused(data):
     whole = bytearray(disk()[IDENTITY_FILE])
     if data.draw(st.booleans()):
         spoilt = bytes(whole[: data.draw(st.integers(0, len(whole) - 1))])

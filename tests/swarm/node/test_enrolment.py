@@ -21,7 +21,7 @@ from simswarm.swarm.node.refusals import (
     NOT_IN_A_SWARM_TEXT,
 )
 from simswarm.swarm.pki.tokens import new_token
-from simswarm.swarm.pki.verify import validity_of
+from simswarm.swarm.pki.verify import get_validity_period
 from simswarm.swarm.wire.control import (
     CallFailed,
     ForceNewCluster,
@@ -119,7 +119,7 @@ def test_crt04_crt10_crt11_refused_joiners_stay_out_and_say_why(token, why):
     assert len(world.host("m1").node.manager.store.find(Node)) == 1
 
 
-def test_agt13_crt05_a_restarted_node_is_who_it_was():
+def test_agt13_crt05_a_restarted_node_keeps_its_identity():
     world = founded()
     add(world, "w1")
     run(world, 2 * SECOND)
@@ -147,7 +147,7 @@ def test_crt17_certificates_are_renewed_between_half_and_four_fifths_of_their_li
         add(world, f"w{number}")
     run(world, 2 * SECOND)
     first = {name: own(world, name).chain for name in world.hosts if name != "m1"}
-    begin, end = validity_of(first["w0"])
+    begin, end = get_validity_period(first["w0"])
     assert end - begin == 3 * HOUR
     world.run(begin + 90 * MINUTE - WALL_EPOCH)
     assert {name: own(world, name).chain for name in first} == first
@@ -220,7 +220,7 @@ def test_a_machine_that_waits_to_be_let_in_belongs_to_that_swarm_until_it_leaves
     assert isinstance(ask(join), Info)
 
 
-def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_go_on_alone():
+def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_force_a_new_cluster():
     world = founded(certificate_lifetime=1 * HOUR)
     add(world, "m2", cluster(world).root_ca.manager_token)
     run(world, 10 * SECOND)
@@ -228,14 +228,14 @@ def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_go_on_
     world.crash("m1")
     run(world, 3 * HOUR)
     assert own(world, "m2") == before
-    assert validity_of(before.chain)[1] < world.now + WALL_EPOCH
+    assert get_validity_period(before.chain)[1] < world.now + WALL_EPOCH
     answers: list = []
     world.call("m2", ForceNewCluster(), answers.append, 20 * SECOND)
     run(world, 60 * SECOND)
     assert answers == [Info(before.node_id, "m2", controls=True)]
     after = own(world, "m2")
     assert (after.node_id, after.trust) == (before.node_id, before.trust)
-    assert validity_of(after.chain)[1] > world.now + WALL_EPOCH
+    assert get_validity_period(after.chain)[1] > world.now + WALL_EPOCH
     nodes = world.host("m2").node.manager.store.find(Node)
     assert {node.name: node.status.state for node in nodes}["m2"] is NodeState.READY
 
@@ -275,7 +275,7 @@ def test_crt20_a_new_role_in_the_store_becomes_a_new_certificate():
     assert own(world, "w1").role is NodeRole.MANAGER
 
 
-def test_crt20_a_node_renews_until_it_has_the_role_that_it_should():
+def test_crt20_a_node_renews_until_it_has_its_desired_role():
     world = founded()
     add(world, "w1")
     run(world, 2 * SECOND)
@@ -292,7 +292,7 @@ def test_crt20_a_node_renews_until_it_has_the_role_that_it_should():
     assert seen[-1] is NodeRole.WORKER
 
 
-def test_the_life_of_certificates_is_set_by_an_operator():
+def test_the_certificate_lifetime_is_set_by_an_operator():
     world = founded()
     found = cluster(world)
     spec = replace(found.spec, certificate_lifetime=3 * HOUR)
@@ -304,11 +304,11 @@ def test_the_life_of_certificates_is_set_by_an_operator():
     assert answers[1].cluster.spec.certificate_lifetime == 3 * HOUR
     add(world, "w1")
     run(world, 1 * SECOND)
-    begin, end = validity_of(own(world, "w1").chain)
+    begin, end = get_validity_period(own(world, "w1").chain)
     assert end - begin == 4 * HOUR
 
 
 @pytest.mark.parametrize("record", [b"", b"\xff", b"\x97\x01\xa1x\xa1y\x01\xc4\x00\xc4\x00\xc0"])
-def test_crt13_what_is_no_nodes_identity_is_refused(record):
+def test_crt13_an_invalid_node_identity_is_refused(record):
     with pytest.raises(StorageCorrupt, match="identity"):
         load_credentials({IDENTITY_FILE: frame_file((record,))}, b"")

@@ -1,7 +1,7 @@
-"""A member of the swarm that says what it wants: nodes answer, refuse or drop it, and work on.
+"""Nodes keep working when a malicious member sends arbitrary messages.
 
-What nodes really said to each other is said again by one of them, with other things in it: other
-numbers, other names, parts of other messages. So it gets further than noise would.
+One node replays real messages with mutated contents: other numbers, other names, and parts of other
+messages. Such messages reach deeper code than random bytes would.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ def test_a_hostile_worker_harms_no_manager(frames):
 @pytest.mark.slow
 @FAST
 @given(st.lists(hostile(OF_MANAGERS), min_size=1, max_size=8))
-def test_a_hostile_manager_makes_no_worker_stumble(frames):
+def test_a_hostile_manager_crashes_no_worker(frames):
     swarm = working(Swarm(managers=3, workers=1))
     said_by(swarm, "m2", "w1", frames)
     assert not swarm["w1"].halted

@@ -1,4 +1,4 @@
-"""Nodes tell each other by gossip which names and addresses their tasks have."""
+"""Nodes exchange the names and addresses of their tasks by gossip."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_stopping_task_loses_its_name_before_it_is_stopped(swarm):
     swarm.docker("service scale --detach web=3")
     swarm.advance("2s")
     assert len(names(swarm, "w1", "tasks.web")) == 3
-    actions = [one.get("action") for one in swarm.trace.records("engine.container")]
+    actions = [record.get("action") for record in swarm.trace.records("engine.container")]
     assert "stop" not in actions
 
 
@@ -136,14 +136,15 @@ def test_a_node_that_missed_one_rotation_of_keys_stays_in_the_group(rotating):
 
 
 @pytest.mark.parametrize("remedy", ["rotation", "restart"])
-def test_a_node_that_missed_two_rotations_is_apart_even_with_a_manager(rotating, remedy):
+def test_a_node_that_missed_two_rotations_is_isolated_even_with_a_manager(rotating, remedy):
     rotating.advance("82s")
     rotating.heal()
     rotating.advance("25s")
     assert "w2" in {record.node for record in rotating.trace.records("gossip.keys")}
     assert [len(names(rotating, node, "tasks.web")) for node in ("w1", "w2")] == [2, 1]
     unreadable = [
-        (one.node, one.get("source")) for one in rotating.trace.records("gossip.unreadable")
+        (record.node, record.get("source"))
+        for record in rotating.trace.records("gossip.unreadable")
     ]
     assert sorted(unreadable) == [("m1", "w2"), ("w1", "w2"), ("w2", "m1"), ("w2", "w1")]
     if remedy == "restart":
@@ -156,9 +157,11 @@ def test_a_node_that_missed_two_rotations_is_apart_even_with_a_manager(rotating,
 def attached(tables: NodeNetworks, network: str, address: str | None):
     """Tell a node that it has this address on a network, or none."""
     attachments = tuple(
-        replace(one, addresses=(address,)) if one.network_id == network else one
-        for one in tables.attachments
-        if address or one.network_id != network
+        replace(attachment, addresses=(address,))
+        if attachment.network_id == network
+        else attachment
+        for attachment in tables.attachments
+        if address or attachment.network_id != network
     )
     tables.on_session(SimpleNamespace(attachments=attachments), ())
 
@@ -169,9 +172,9 @@ def test_a_node_keeps_its_address_on_a_network_until_its_last_container_has_ende
 ):
     tables = networks(swarm, "w1")
     (front,) = {network for network, _ in tables.discovery.names}
-    before, overlay = tables.own_address(front), tables.overlays[front]
+    before, overlay = tables.get_source_address(front), tables.overlays[front]
     attached(tables, front, address)
-    assert tables.own_address(front) == before
-    tables.follow(())
-    assert [one for one in overlay.peers if overlay.host_of(one) == ""] == kept
-    assert tables.own_address(front) == "".join(kept)
+    assert tables.get_source_address(front) == before
+    tables.sync_endpoints(())
+    assert [peer for peer in overlay.peers if overlay.host_of(peer) == ""] == kept
+    assert tables.get_source_address(front) == "".join(kept)

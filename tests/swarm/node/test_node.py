@@ -1,4 +1,4 @@
-"""One node at its boundary: what it takes, what it refuses, and how it stops."""
+"""One node's interface: accepted inputs, refused inputs, and shutdown."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from simswarm.swarm.node.credentials import Credentials, create_swarm, encode_cr
 from simswarm.swarm.node.enrolment import ENROLMENT_OWNER
 from simswarm.swarm.node.membership_client import MEMBERSHIP_OWNER
 from simswarm.swarm.node.refusals import NO_SWARM_TEXT, NOT_A_MANAGER_TEXT
-from simswarm.swarm.pki.certificates import Authority, Subject, issue, new_request, new_serial
+from simswarm.swarm.pki.certificates import Authority, Subject, create_csr, issue, new_serial
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.raft import LeaderHeartbeat
 from simswarm.swarm.wire import codec
@@ -81,7 +81,7 @@ def member(key: bytes = b"", now: int = WALL) -> Credentials:
     """Return the credentials of the worker w1 after it has joined."""
     key = key or new_private_key(CHANCE)
     subject = Subject("n1", "worker", NEW_SWARM.cluster_id)
-    chain = issue(ROOT, new_request(key), subject, now, new_serial(CHANCE))
+    chain = issue(ROOT, create_csr(key), subject, now, new_serial(CHANCE))
     return Credentials("n1", NEW_SWARM.cluster_id, NodeRole.WORKER, chain, key, ROOT.certificate)
 
 
@@ -134,7 +134,7 @@ def test_machine_with_a_token_asks_for_the_root_first():
     assert sent(effects) == [GetRoot()]
 
 
-def test_machine_that_is_in_opens_its_session_at_once():
+def test_machine_that_has_joined_opens_its_session_at_once():
     node, effects = boot(IN)
     assert [type(message) for message in sent(effects)] == [OpenSession]
     assert node.node_id == "n1"
@@ -167,7 +167,7 @@ def test_damaged_disk_keeps_the_node_from_doing_anything(damage):
     assert (stopping.kind, halt) == ("node.stopping", Halt("shutdown"))
 
 
-def test_role_is_what_the_certificate_says(formed):
+def test_the_role_comes_from_the_certificate(formed):
     assert formed.node("w1").role == NodeRole.WORKER
     assert formed.node("m1").role == NodeRole.MANAGER
 
@@ -232,7 +232,7 @@ def test_no_frame_raises(formed, frame, place, byte, cut, source, target):
     ],
 )
 @pytest.mark.parametrize("target", ["m1", "w1"])
-def test_what_only_managers_say_is_refused_from_others(formed, target, message):
+def test_manager_only_messages_are_refused_from_other_nodes(formed, target, message):
     node = formed.node(target)
     source = "w1" if target == "m1" else "m1"
     deliver = Deliver(source, Identity(source), codec.encode(message))
@@ -247,7 +247,7 @@ def test_nameless_sender_is_refused(formed):
     assert observed.kind == "net.refused"
 
 
-def test_worker_tells_agents_and_joiners_that_it_is_no_manager():
+def test_worker_informs_agents_and_joiners_that_it_is_no_manager():
     node, _ = boot(IN)
     w2 = Identity("w2", "n2", "worker", NEW_SWARM.cluster_id)
     (send,) = deliver(node, "w2", OpenSession("n2", "s0", NodeDescription()), w2)
@@ -258,7 +258,7 @@ def test_worker_tells_agents_and_joiners_that_it_is_no_manager():
     assert deliver(node, "m1", CertificateRefused("unavailable", "")) == []
 
 
-def test_agent_gives_up_a_demoted_manager_at_once():
+def test_agent_abandons_a_demoted_manager_at_once():
     node, _ = boot(IN)
     refusal = SessionRefused("", "unavailable", NOT_A_MANAGER_TEXT)
     for source, identity in (("m1", Identity("m1")), ("w2", replace(M1, role="worker"))):
@@ -268,16 +268,16 @@ def test_agent_gives_up_a_demoted_manager_at_once():
     assert node.agent.session.phase is Phase.WAITING
 
 
-def test_renewal_gives_up_a_demoted_manager_at_once():
+def test_renewal_abandons_a_demoted_manager_at_once():
     node, _ = boot(IN)
     request = give(node, TimerFired(TimerKey(ENROLMENT_OWNER, 0, "renew")))
     assert [type(message) for message in sent(request)] == [IssueCertificate]
     refusal = CertificateRefused("unavailable", NOT_A_MANAGER_TEXT)
     deliver(node, "m1", refusal, replace(M1, role="worker"))
-    assert node.lifecycle.enrolment.why == "connection lost"
+    assert node.lifecycle.enrolment.last_error == "connection lost"
 
 
-def test_raft_join_gives_up_a_demoted_manager_at_once():
+def test_raft_join_abandons_a_demoted_manager_at_once():
     node, _ = boot(IN)
     node.lifecycle.membership.join("n1")
     assert [type(message) for message in sent(give(node, CallCancelled(1)))] == [JoinRaft]
@@ -305,7 +305,7 @@ def test_call_on_a_worker_is_refused_as_docker_does():
     assert give(node, CallCancelled(4)) == []
 
 
-def test_inputs_for_parts_that_are_not_there_do_nothing():
+def test_inputs_for_absent_components_are_ignored():
     node, _ = boot()
     for given_ in (
         TimerFired(TimerKey("agent", 0, "session")),
@@ -367,7 +367,7 @@ def test_shutdown_halts():
         assert swarm[name].halted == "shutdown"
 
 
-def test_shutdown_waits_for_what_is_recorded():
+def test_shutdown_waits_for_pending_writes():
     node, _ = boot(IN)
     give(node, EngineResult(1, Done(), "task"))
     task = AssignTask(a_task("t1"))

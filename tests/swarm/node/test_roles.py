@@ -1,4 +1,4 @@
-"""Nodes that change their role while they run: promoted, demoted, put out, removed."""
+"""Running nodes are promoted, demoted, expelled from Raft, and removed."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def is_manager(swarm: Swarm, name: str) -> bool:
     return swarm.node(name).manager is not None
 
 
-def test_mgr08_promoted_worker_gets_a_seat_and_the_whole_state():
+def test_mgr08_promoted_worker_joins_raft_and_gets_the_full_state():
     swarm = up(managers=1, workers=2)
     assert isinstance(want(swarm, "m1", "w1", NodeRole.MANAGER), NodeResult)
     took = swarm.run_until(lambda: is_manager(swarm, "w1"))
@@ -90,7 +90,7 @@ def test_mgr07_demoted_leader_hands_over_and_may_come_back_under_another_raft_id
     assert members(swarm, leader) == {"m1": 4, "m2": 2, "m3": 3}
 
 
-def test_mgr11_the_last_manager_goes_on_alone_with_all_that_was_committed():
+def test_mgr11_the_last_manager_forces_a_new_cluster_with_all_committed_entries():
     swarm = up(managers=3, workers=1)
     swarm.run(3 * SECOND)
     before = nodes(swarm, "m2")
@@ -113,7 +113,7 @@ def ask_for_a_seat(swarm: Swarm, node_id: str, name: str, address: str) -> None:
     swarm.run(10 * SECOND)
 
 
-def test_mgr12_who_can_not_be_reached_at_its_address_becomes_no_member():
+def test_mgr12_a_node_that_is_unreachable_at_its_address_does_not_become_a_member():
     swarm = up(managers=1, workers=1)
     ask_for_a_seat(swarm, "x", "x", "nowhere")
     assert members(swarm, "m1") == {"m1": 1}
@@ -122,7 +122,7 @@ def test_mgr12_who_can_not_be_reached_at_its_address_becomes_no_member():
     assert members(swarm, "m1") == {"m1": 1, "w1": 2}
 
 
-def test_mgr02_who_joins_again_keeps_the_id_with_the_new_address():
+def test_mgr02_a_rejoining_member_keeps_its_id_with_the_new_address():
     swarm = up(managers=1, workers=2)
     want(swarm, "m1", "w1", NodeRole.MANAGER)
     swarm.run_until(lambda: is_manager(swarm, "w1"))

@@ -1,4 +1,4 @@
-"""A swarm gets a new root while it runs; its keys and tokens change; managers lock."""
+"""Rotation of a running swarm's root, keys and tokens, and autolock."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from simswarm.swarm.node.refusals import (
     NOT_IN_A_SWARM_TEXT,
 )
 from simswarm.swarm.pki.certificates import create_root
-from simswarm.swarm.pki.datakeys import human_key
-from simswarm.swarm.pki.keys import key_pem
+from simswarm.swarm.pki.datakeys import format_unlock_key
+from simswarm.swarm.pki.keys import encode_key_pem
 from simswarm.swarm.pki.verify import verify
 from simswarm.swarm.wire.control import (
     CallFailed,
@@ -90,7 +90,7 @@ def test_agt13_crt19_crt33_crt34_every_node_moves_to_the_new_root_and_none_is_cu
     assert "w9" in ready(world)
 
 
-def test_a_node_that_is_away_holds_the_end_up_until_it_has_moved():
+def test_an_absent_node_delays_the_end_of_the_rotation_until_it_has_renewed():
     world = swarm()
     world.partition([["w0"], ["m1", "w1"]])
     update(world, force_rotation=1)
@@ -105,12 +105,12 @@ def test_a_node_that_is_away_holds_the_end_up_until_it_has_moved():
     assert ready(world) == {"m1", "w0", "w1", "w9"}
 
 
-def test_api17_an_operators_own_root_is_taken_if_it_can_be_one():
+def test_api17_a_root_supplied_by_the_operator_is_accepted_if_it_is_valid():
     world = swarm(1)
     mine = create_root(Entropy(9), WALL_EPOCH)
     wrong = update(world, signing_certificate=mine.certificate, signing_key=b"")
     assert isinstance(wrong, CallFailed)
-    update(world, signing_certificate=mine.certificate, signing_key=key_pem(mine.key))
+    update(world, signing_certificate=mine.certificate, signing_key=encode_key_pem(mine.key))
     run(world, 30 * SECOND)
     assert cluster(world).root_ca.certificate == mine.certificate
     spec = ask(world, GetCluster()).cluster.spec
@@ -129,7 +129,7 @@ def test_api16_tokens_rotate_one_by_one_and_keep_the_root():
     assert (before.key, after.key) == (b"", b""), "nobody is told the root's key"
 
 
-def test_too_short_a_life_of_certificates_is_refused():
+def test_too_short_a_certificate_lifetime_is_refused():
     answer = update(founded(), certificate_lifetime=HOUR - 1)
     assert answer == CallFailed("invalid argument", "minimum certificate expiry time is: 1h0m0s")
 
@@ -150,7 +150,7 @@ def test_crt32_a_manager_that_restarts_is_locked_until_it_gets_its_key(from_the_
     world.boot("m1")
     run(world, 2 * SECOND)
     assert ask(world, ListNodes()) == CallFailed("unavailable", LOCKED_TEXT)
-    wrong = ask(world, UnlockSwarm(human_key(bytes(32))))
+    wrong = ask(world, UnlockSwarm(format_unlock_key(bytes(32))))
     assert wrong.message == "swarm could not be unlocked: invalid key provided"
     assert ask(world, UnlockSwarm("garbage")).message == "invalid key string"
     assert ask(world, UnlockSwarm(key)) == Unlocked()
@@ -171,7 +171,7 @@ def test_a_locked_manager_can_only_be_unlocked_or_leave_by_force():
     assert isinstance(ask(world, InitSwarm()), Info)
 
 
-def test_a_manager_with_a_locked_disk_does_not_go_on_alone_and_is_locked_after_a_restart():
+def test_a_manager_with_a_locked_disk_cannot_force_a_new_cluster_and_is_locked_after_a_restart():
     world = founded(autolock=True)
     key = ask(world, GetUnlockKey()).key
     for _ in range(2):
@@ -186,7 +186,7 @@ def test_a_manager_with_a_locked_disk_does_not_go_on_alone_and_is_locked_after_a
     assert isinstance(ask(world, ListNodes()), NodeList)
 
 
-def test_what_a_manager_left_locked_is_deleted_by_the_next_attempt_to_begin_a_swarm():
+def test_locked_state_is_deleted_by_the_next_attempt_to_init_a_swarm():
     world = founded(autolock=True)
     before = own(world, "m1")
     ask(world, ForceNewCluster())
@@ -219,7 +219,7 @@ def test_mgr23_a_manager_that_gets_locked_gets_another_key_for_its_certificate()
     assert not [file for file in disk if before.key in disk[file] or after.key in disk[file]]
 
 
-def test_what_is_unlocked_for_good_needs_no_key():
+def test_no_key_is_needed_after_autolock_is_disabled():
     world = founded(autolock=True)
     update(world, autolock=False)
     run(world, 1 * SECOND)
@@ -236,7 +236,9 @@ def test_what_is_unlocked_for_good_needs_no_key():
 def test_mgr25_network_keys_change_every_twelve_hours():
     world = swarm(1)
     first = cluster(world).network_keys
-    assert [key.subsystem for key in first] == [one for one in SUBSYSTEMS for _ in range(3)]
+    assert [key.subsystem for key in first] == [
+        subsystem for subsystem in SUBSYSTEMS for _ in range(3)
+    ]
     times = [key.lamport for key in first]
     assert times == list(range(times[0], times[0] + 6))
     run(world, 12 * HOUR)
@@ -246,7 +248,7 @@ def test_mgr25_network_keys_change_every_twelve_hours():
     assert ask(world, GetCluster()).cluster.network_keys == ()
 
 
-def test_api19_no_answer_shows_the_clusters_keys():
+def test_api19_no_response_shows_the_clusters_keys():
     world = founded()
     stored = cluster(world)
     assert stored.root_ca.key

@@ -237,7 +237,7 @@ def test_removed_service_leaves_nothing_behind(swarm):
     assert not any(machine.containers for machine in swarm.machines.values())
 
 
-def test_all_managers_restart_and_the_swarm_goes_on(swarm):
+def test_all_managers_restart_and_the_swarm_continues(swarm):
     deploy(swarm)
     names = ("m1", "m2", "m3")
     for name in names:

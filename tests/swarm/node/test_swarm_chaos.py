@@ -1,8 +1,8 @@
-"""Random crashes, reboots and cuts, then calm: the swarm must come back to what it should be.
+"""A swarm converges after random crashes, reboots and partitions.
 
-Safety is checked in every step (`Node.check_invariants`, assertions of the store and Raft); here
-liveness: once nothing fails any more, every node is ready, every slot has one running task, and the
-engines run exactly those.
+Safety is checked in every step (`Node.check_invariants`, and the assertions of the store and Raft).
+These tests check liveness: once the faults have ended, every node is ready, every slot has one
+running task, and the engines run exactly those tasks.
 """
 
 from __future__ import annotations

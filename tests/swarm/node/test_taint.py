@@ -1,4 +1,4 @@
-"""After a run with crashes and cuts, no key is found where it must not be: byte for byte."""
+"""After a run with crashes and partitions, a byte-level search finds no leaked key."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def test_keys_stay_where_they_belong(seed):
         assert not any(own(world, worker).key in frame for frame in taps.sent[worker])
 
 
-def test_the_search_finds_what_is_there():
+def test_the_search_finds_a_key_that_is_present():
     """A swarm that isn't locked has its keys on the manager's disk in clear: they are found."""
     world = World(1)
     world.add(replace(FOUNDER, members=(Member(1, "m1", "m1"),)))

@@ -1,4 +1,4 @@
-"""Certificates say what they should, to us and to OpenSSL; the same seed makes the same ones."""
+"""Certificates have the right contents, also for OpenSSL, and are determined by the seed."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ from simswarm.swarm.pki.certificates import (
     BACKDATE,
     Authority,
     Subject,
+    create_csr,
     create_root,
     cross_sign,
-    is_for,
+    extract_csr_public_key,
     issue,
-    new_request,
+    matches_private_key,
     new_serial,
-    requested_key,
 )
-from simswarm.swarm.pki.keys import key_pem, new_private_key, parse_key_pem
-from simswarm.swarm.pki.verify import Untrusted, identify, validity_of, verify, verify_peer
+from simswarm.swarm.pki.keys import encode_key_pem, new_private_key, parse_key_pem
+from simswarm.swarm.pki.verify import Untrusted, get_validity_period, identify, verify, verify_peer
 
 NOW = 1_767_225_600 * SECOND
 DAY = 24 * HOUR
@@ -47,7 +47,7 @@ W1, M1 = Subject("w1id", "worker", "swarm1"), Subject("m1id", "manager", "swarm1
 
 
 def certificate(subject: Subject = W1, root: Authority = ROOT, **settings: int) -> bytes:
-    return issue(root, new_request(KEY), subject, NOW, new_serial(Entropy(2)), **settings)
+    return issue(root, create_csr(KEY), subject, NOW, new_serial(Entropy(2)), **settings)
 
 
 def openssl(*arguments: str, files: dict[str, bytes], folder: Path) -> str:
@@ -75,11 +75,11 @@ def test_a_certificate_proves_its_subject():
     proven = verify(certificate(M1), ROOT.certificate, NOW)
     assert proven.subject == M1
     assert proven.identity("m1") == Identity("m1", "m1id", "manager", "swarm1")
-    assert validity_of(certificate(M1)) == (NOW - BACKDATE, NOW + 90 * DAY)
+    assert get_validity_period(certificate(M1)) == (NOW - BACKDATE, NOW + 90 * DAY)
     assert (proven.not_before, proven.not_after) == (NOW - 5 * MINUTE, NOW + 90 * DAY)  # the root's
 
 
-def test_openssl_believes_it_and_reads_the_same(tmp_path):
+def test_openssl_verifies_a_certificate_and_reads_the_same_fields(tmp_path):
     chain = certificate(M1)
     assert verified(chain, ROOT.certificate, tmp_path) == "leaf: OK\n"
     text = openssl("x509", "-noout", "-text", "-in", "leaf", files={}, folder=tmp_path)
@@ -125,7 +125,7 @@ def test_the_roots_name_has_the_bytes_that_docker_shows():
 
 
 def test_a_signing_request_contains_no_name(tmp_path):
-    files = {"request": new_request(KEY)}
+    files = {"request": create_csr(KEY)}
     text = openssl("req", "-in", "request", "-noout", "-text", files=files, folder=tmp_path)
     assert "Subject: \n" in text
 
@@ -147,7 +147,7 @@ def test_crt08_crt14_while_the_root_changes_old_and_new_trust_both_lead_to_a_cer
     assert verify(certificate(W1), ROOT.certificate + OTHER.certificate, NOW).subject == W1
 
 
-def test_crt09_certificates_that_prove_nothing():
+def test_crt09_invalid_certificates_are_refused():
     good = certificate()
     crossed = cross_sign(ROOT, OTHER.certificate, Entropy(3))
     chain = certificate(W1, Authority(OTHER.certificate, OTHER.key, crossed))
@@ -170,8 +170,10 @@ def test_crt09_certificates_that_prove_nothing():
         assert identify("w1", shown, trust, at) == Identity("w1")
 
 
+# cryptography warns of a negative serial number; the signature check then refuses the certificate.
+@pytest.mark.filterwarnings("ignore:Parsed a serial number which wasn't positive")
 @given(st.integers(0, len(certificate()) - 1), st.integers(0, 255))
-def test_a_certificate_that_was_changed_proves_nothing_or_the_same(place, byte):
+def test_a_modified_certificate_is_refused_or_proves_the_same_identity(place, byte):
     damaged = bytearray(certificate())
     damaged[place] = byte
     with suppress(Untrusted):
@@ -179,30 +181,30 @@ def test_a_certificate_that_was_changed_proves_nothing_or_the_same(place, byte):
 
 
 @given(st.binary(max_size=300))
-def test_no_bytes_are_taken_for_a_request_or_raise_anything_else(noise):
+def test_arbitrary_bytes_are_refused_as_a_signing_request_without_other_exceptions(noise):
     for given_bytes in (noise, b"-----BEGIN CERTIFICATE REQUEST-----\n" + noise):
         with pytest.raises(InvalidSpec, match="CSR Decode failed"):
-            requested_key(given_bytes)
+            extract_csr_public_key(given_bytes)
 
 
-@given(st.integers(0, len(new_request(KEY)) - 1), st.integers(0, 255))
+@given(st.integers(0, len(create_csr(KEY)) - 1), st.integers(0, 255))
 def test_a_request_that_was_changed_is_refused_or_for_the_same_key(place, byte):
-    damaged = bytearray(new_request(KEY))
+    damaged = bytearray(create_csr(KEY))
     damaged[place] = byte
     try:
         issued = issue(ROOT, bytes(damaged), W1, NOW, new_serial(Entropy(2)))
     except InvalidSpec:
         return
-    assert is_for(issued, KEY)
+    assert matches_private_key(issued, KEY)
 
 
 def test_a_signing_request_must_be_signed_with_its_key():
-    assert is_for(certificate(), KEY)
-    assert not is_for(certificate(), new_private_key(CHANCE))
+    assert matches_private_key(certificate(), KEY)
+    assert not matches_private_key(certificate(), new_private_key(CHANCE))
 
 
 def test_crt01_a_new_root_lives_twenty_years():
-    begin, end = validity_of(ROOT.certificate)
+    begin, end = get_validity_period(ROOT.certificate)
     assert begin <= NOW
     assert end - begin == 20 * 365 * DAY
 
@@ -226,27 +228,27 @@ def test_crt15_trusted_roots_decide_on_identities():
 
 
 @given(st.integers(0, 400 * 24))
-def test_crt07_a_life_is_as_long_as_asked_but_never_under_an_hour(hours):
+def test_crt07_the_lifetime_is_as_requested_but_at_least_an_hour(hours):
     proven = verify(certificate(lifetime=hours * HOUR), ROOT.certificate, NOW)
     assert proven.not_after - NOW == (hours * HOUR if hours else 90 * DAY)
 
 
 def test_no_certificate_outlives_its_root():
     late = NOW + 19 * 365 * DAY + 360 * DAY
-    chain = issue(ROOT, new_request(KEY), W1, late, new_serial(Entropy(2)))
-    assert validity_of(chain)[1] == validity_of(ROOT.certificate)[1]
+    chain = issue(ROOT, create_csr(KEY), W1, late, new_serial(Entropy(2)))
+    assert get_validity_period(chain)[1] == get_validity_period(ROOT.certificate)[1]
 
 
 def test_times_are_rounded_to_the_minute():
-    chain = issue(ROOT, new_request(KEY), W1, NOW + 29 * SECOND, new_serial(Entropy(2)))
-    assert validity_of(chain)[1] == NOW + 90 * DAY
-    chain = issue(ROOT, new_request(KEY), W1, NOW + 31 * SECOND, new_serial(Entropy(2)))
-    assert validity_of(chain)[1] == NOW + 90 * DAY + MINUTE
+    chain = issue(ROOT, create_csr(KEY), W1, NOW + 29 * SECOND, new_serial(Entropy(2)))
+    assert get_validity_period(chain)[1] == NOW + 90 * DAY
+    chain = issue(ROOT, create_csr(KEY), W1, NOW + 31 * SECOND, new_serial(Entropy(2)))
+    assert get_validity_period(chain)[1] == NOW + 90 * DAY + MINUTE
 
 
 def test_crt14_keys_are_read_and_written_as_others_do(tmp_path):
-    assert parse_key_pem(key_pem(KEY)) == KEY
-    files = {"key": key_pem(KEY)}
+    assert parse_key_pem(encode_key_pem(KEY)) == KEY
+    files = {"key": encode_key_pem(KEY)}
     text = openssl("ec", "-in", "key", "-noout", "-text", files=files, folder=tmp_path)
     assert "NIST CURVE: P-256" in text
     older = openssl("ec", "-in", "key", files={}, folder=tmp_path)
@@ -286,7 +288,7 @@ def test_the_same_seed_makes_the_same_bytes_and_another_seed_none_of_them():
     assert not set(made[0]) & set(made[2])
 
 
-def test_crt03_a_certificate_says_what_the_signer_wants_whatever_was_asked():
+def test_crt03_the_signer_determines_the_subject_whatever_was_requested():
     asked = x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "another"),

@@ -13,13 +13,13 @@ from simswarm.swarm.pki.datakeys import (
     DataKeys,
     KeyFile,
     WrongKey,
+    begin_key_rotation,
     decode_keys,
     encode_keys,
-    human_key,
+    finish_key_rotation,
+    format_unlock_key,
     new_data_keys,
-    parse_key,
-    promoted,
-    with_pending,
+    parse_unlock_key,
     with_unlock_key,
 )
 from simswarm.swarm.pki.encryption import PLAIN, KeyEncrypter, MaybeEncryptedRecord, parse_record
@@ -98,7 +98,7 @@ def test_a_nonce_counter_that_overflows_restarts_with_new_random_bytes():
     assert nonces[0][:8] != nonces[1][:8]
 
 
-def test_two_keys_read_and_the_last_one_writes():
+def test_both_keys_decrypt_and_the_last_one_encrypts():
     both = encrypter(KEY, OTHER)
     assert both.decrypt(encrypter(KEY).encrypt(b"old", b""), b"") == b"old"
     assert encrypter(OTHER).decrypt(both.encrypt(b"new", b""), b"") == b"new"
@@ -117,7 +117,7 @@ def test_mgr24_a_key_file_reads_back(unlock, pending):
     assert (KEY in record) == (not unlock)
 
 
-def test_a_locked_key_file_says_what_it_lacks():
+def test_a_locked_key_file_reports_the_missing_key():
     record = encode_keys(DataKeys(KEY, unlock=UNLOCK), Entropy(1))
     with pytest.raises(WrongKey, match="locked"):
         decode_keys(record, b"")
@@ -135,7 +135,7 @@ def test_mgr24_every_field_of_a_locked_key_file_is_guarded():
         replace(file, format=2),
         replace(file, unlock_version=8),
         replace(file, pending=None),
-        replace(file, again=True),
+        replace(file, needs_rotation=True),
         replace(file, current=file.pending, pending=file.current),
         replace(file, pending=plain),
         replace(file, current=plain),
@@ -158,7 +158,7 @@ def test_mgr24_every_field_of_a_locked_key_file_is_guarded():
         msgspec.msgpack.encode(KeyFile(2, 0, MaybeEncryptedRecord(0, b"", KEY), None)),
     ],
 )
-def test_what_is_no_key_file_is_refused(record):
+def test_an_invalid_key_file_is_refused(record):
     with pytest.raises(StorageCorrupt, match="keys: "):
         decode_keys(record, b"")
 
@@ -166,10 +166,10 @@ def test_what_is_no_key_file_is_refused(record):
 def test_mgr24_the_data_key_is_rotated_by_way_of_a_pending_one():
     entropy = Entropy(1)
     keys = new_data_keys(entropy)
-    both = with_pending(keys, entropy)
-    assert with_pending(both, entropy) == both, "one rotation at a time"
+    both = begin_key_rotation(keys, entropy)
+    assert begin_key_rotation(both, entropy) == both, "one rotation at a time"
     assert both.readable == (keys.current, both.pending)
-    after = promoted(both)
+    after = finish_key_rotation(both)
     assert after.readable == (both.pending,)
     assert both.pending != keys.current
 
@@ -179,7 +179,7 @@ def test_mgr24_a_first_unlock_key_asks_for_a_new_data_key_and_a_second_does_not(
     keys = new_data_keys(entropy)
     locked = with_unlock_key(keys, UNLOCK, 5, entropy)
     assert (locked.unlock, locked.unlock_version, bool(locked.pending)) == (UNLOCK, 5, True)
-    settled = promoted(locked)
+    settled = finish_key_rotation(locked)
     other = with_unlock_key(settled, OTHER, 6, entropy)
     assert (other.unlock, other.pending) == (OTHER, b"")
     assert with_unlock_key(other, UNLOCK, 5, entropy) == other, "an older version changes nothing"
@@ -191,16 +191,16 @@ def test_mgr24_a_first_unlock_key_asks_for_a_new_data_key_and_a_second_does_not(
 
 @given(st.binary(min_size=32, max_size=32))
 def test_an_unlock_key_can_be_written_down(key):
-    text = human_key(key)
+    text = format_unlock_key(key)
     assert text.startswith("SWMKEY-1-")
     assert "=" not in text
-    assert parse_key(text) == key
+    assert parse_unlock_key(text) == key
 
 
 @pytest.mark.parametrize(
     "text",
     ["", "SWMKEY-1-", "SWMKEY-2-" + "A" * 43, "SWMKEY-1-" + "A" * 42, "SWMKEY-1-" + "é" * 43],
 )
-def test_what_is_no_unlock_key_is_refused(text):
+def test_an_invalid_unlock_key_is_refused(text):
     with pytest.raises(InvalidSpec):
-        parse_key(text)
+        parse_unlock_key(text)

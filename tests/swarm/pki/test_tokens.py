@@ -1,4 +1,4 @@
-"""Tokens and keys that people type: one that is damaged is none, or says what it says."""
+"""Join tokens and unlock keys: any string is parsed or refused."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.pki.datakeys import human_key, parse_key
+from simswarm.swarm.pki.datakeys import format_unlock_key, parse_unlock_key
 from simswarm.swarm.pki.tokens import new_token, parse_token
 
 DIGEST = "sha256:" + "5e" * 32
 PLAIN, FIPS = (new_token(DIGEST, Entropy(1), fips=fips).text for fips in (False, True))
-KEY = human_key(bytes(range(32)))
+KEY = format_unlock_key(bytes(range(32)))
 
 
 @st.composite
@@ -34,7 +34,7 @@ def damaged(draw: st.DrawFn, *good: str) -> str:
 @example(PLAIN)
 @example("SWMTKN-1-" + "z" * 50 + "-" + "0" * 25)
 @example("SWMTKN-1-" + "9" * 100_000 + "-x")
-def test_any_text_is_a_token_or_refused(text):
+def test_any_string_is_a_token_or_refused(text):
     try:
         token = parse_token(text)
     except InvalidSpec:
@@ -45,9 +45,9 @@ def test_any_text_is_a_token_or_refused(text):
 @given(st.one_of(damaged(KEY), st.text(max_size=60).map("SWMKEY-1-".__add__)))
 @example(KEY)
 @example("SWMKEY-1-" + "A" * 100_000)
-def test_any_text_is_an_unlock_key_or_refused(text):
+def test_any_string_is_an_unlock_key_or_refused(text):
     with suppress(InvalidSpec):
-        assert len(parse_key(text)) == 32
+        assert len(parse_unlock_key(text)) == 32
 
 
 def test_a_token_names_the_root_that_it_was_made_for():

@@ -1,8 +1,8 @@
-"""A soup on a clock of its own: ticks of unequal length, delays, pauses, cuts. For leases.
+"""A `Soup` with a clock, for testing leases under drift, delays, pauses and partitions.
 
-Time is an integer. Each member's ticks last between 100 and 100 + drift percent of it; a paused
-member neither ticks nor hears, and when it wakes its owner reports the ticks that never came.
-Whenever a leader says that it has a lease it is asked a read, which must not be old.
+Time is an integer. Each member's ticks last between 100 and 100 + drift percent of the nominal
+length. A paused member neither ticks nor receives messages; when it resumes, its owner reports the
+missed ticks. Whenever a leader claims a lease, it gets a read, which must not be stale.
 """
 
 from __future__ import annotations

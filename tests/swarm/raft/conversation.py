@@ -1,4 +1,4 @@
-"""Golden conversations: a script of commands, and beside each what the members then say.
+"""Runs golden conversations: scripts of commands, each followed by the resulting messages.
 
 A script line is a command; the lines after it that begin with `  ` are what happened, and are what
 the test compares. Commands:

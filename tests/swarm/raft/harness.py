@@ -1,7 +1,8 @@
-"""Raft members back to back, without simulator, disk or clock.
+"""Helpers that connect Raft members directly, without a simulator, disk or clock.
 
-`member` builds one in a given state, `drain` takes its work as a perfect owner would, and `Group`
-wires several together: messages in order, at once, unless a link is cut.
+`member` builds a member in a given state, `drain` processes its pending work as an ideal owner
+would, and `Group` connects several members. Messages are delivered at once and in order, unless a
+link is cut.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A global observer of a Raft group: sees every member and disk, judges after every event.
+"""A global observer that checks every member and disk of a Raft group after each event.
 
-The names I1 … I18 are those of the usual list of consensus invariants. Its memory outlives
-crashes: what was once committed, voted or acknowledged stays so.
+The names I1 … I18 are those of the usual list of consensus invariants. The observer's state
+survives crashes, so it remembers every commit, vote and acknowledgement.
 """
 
 from __future__ import annotations

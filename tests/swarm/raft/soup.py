@@ -1,8 +1,8 @@
-"""Message soup: Raft members on a network that loses, doubles and reorders, and disks that forget.
+"""Raft members on a network that loses, duplicates and reorders messages (a "message soup").
 
-No clock and no simulator: whoever drives the soup picks one event after the other. Whatever is
-picked, the observer's invariants must hold; `calm` then lets everything arrive, after which the
-group must have a leader and one log.
+Disks lose unsynced writes. There is no clock and no simulator: the caller picks each event. The
+observer's invariants must hold for any sequence of events. `calm` then delivers all messages, after
+which the group must have a leader and identical logs.
 """
 
 from __future__ import annotations

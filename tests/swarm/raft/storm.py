@@ -1,9 +1,9 @@
-"""A soup in which all may happen: members come and go, logs are compacted, leaders hand over.
+"""An extension of `soup.Soup` with membership changes, compaction and leadership transfers.
 
-On top of `soup.Soup`: newcomers start with the founders' list and an empty disk; each member makes
-snapshots of its state machine (a hash over what it applied) and compacts its log; leaders are asked
-to change the membership, simply and jointly, whatever the moment; leadership is handed over.
-Whoever was removed goes on running for a while: nobody told it.
+New members start with the list of founders and an empty disk. Each member takes snapshots of its
+state machine (a hash of the applied entries) and compacts its log. Leaders get simple and joint
+membership changes at arbitrary times, and transfer leadership. A removed member keeps running for a
+while, unaware of its removal.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""CheckQuorum and leader stickiness: who is in touch decides (PAPER 6; THESIS 4.2.3, 6.2)."""
+"""CheckQuorum and leader stickiness (PAPER 6; THESIS 4.2.3, 6.2)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from simswarm.swarm.raft import (
 from tests.swarm.raft.harness import Group, drain, member, say
 
 
-def test_a_leader_out_of_touch_with_a_quorum_steps_down_in_its_own_term():
+def test_a_leader_without_contact_to_a_quorum_steps_down_in_its_own_term():
     group = Group.of(3)
     group.elect(1)
     group.tick(1, 5)
@@ -25,7 +25,7 @@ def test_a_leader_out_of_touch_with_a_quorum_steps_down_in_its_own_term():
 
 
 @pytest.mark.parametrize(("size", "lost", "stays"), [(3, 1, True), (3, 2, False), (5, 2, True)])
-def test_a_leader_in_touch_with_a_quorum_stays(size, lost, stays):
+def test_a_leader_in_contact_with_a_quorum_stays(size, lost, stays):
     group = Group.of(size)
     group.elect(1)
     for id in range(size - lost + 1, size + 1):
@@ -43,7 +43,7 @@ def test_without_check_quorum_a_leader_stays_alone():
 
 
 @pytest.mark.parametrize("silence", [0, 5, 9, 10, 15])
-def test_a_follower_in_touch_with_its_leader_ignores_vote_requests(silence):
+def test_a_follower_in_contact_with_its_leader_ignores_vote_requests(silence):
     node = member(offset=9)
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(silence):
@@ -79,7 +79,7 @@ def test_without_check_quorum_a_vote_request_is_heard_at_once():
 
 
 @pytest.mark.parametrize("message", [LeaderHeartbeat(2, 2, 1, 0), AppendEntries(2, 2, 1, 0, 0, 0)])
-def test_an_old_leader_is_told_the_larger_term(message):
+def test_an_old_leader_learns_the_larger_term(message):
     node = member(term=6)
     assert say(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
     silent = member(term=6, check_quorum=False)

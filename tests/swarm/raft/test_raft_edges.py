@@ -1,4 +1,4 @@
-"""Rules hold at their limits: at the last tick, at the first index, at a repetition."""
+"""Boundary cases of Raft's rules: the last tick, the first index, and repetitions."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle
 # ── elections ────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_vote_given_begins_a_whole_new_time_out():
+def test_granting_a_vote_resets_the_election_timeout():
     node = member()
     for _ in range(9):
         node.tick()
@@ -49,7 +49,7 @@ def test_a_vote_given_begins_a_whole_new_time_out():
 
 
 @pytest.mark.parametrize(("ticks", "votes"), [(9, False), (10, True)])
-def test_a_promise_lasts_an_election_time_out_also_after_a_start(ticks, votes):
+def test_a_promise_lasts_an_election_timeout_also_after_a_start(ticks, votes):
     node = member(lease_reads=True, offset=9)
     for _ in range(ticks):
         node.tick()
@@ -88,7 +88,7 @@ def test_a_removed_voter_that_grants_its_vote_does_not_campaign():
     assert node.raft.role is Role.FOLLOWER
 
 
-def test_the_largest_term_there_may_be_is_taken():
+def test_the_maximum_term_is_accepted():
     node = member()
     say(node, RequestVote(TERM_LIMIT, 2, 1, 0, 0))
     assert node.raft.term == TERM_LIMIT
@@ -105,7 +105,7 @@ def test_the_largest_term_there_may_be_is_taken():
         ReadProbe(1, 2, 1, 1),
     ],
 )
-def test_whoever_speaks_as_leader_of_a_new_term_or_ones_own_is_followed(message):
+def test_a_leader_of_the_current_or_a_newer_term_is_followed(message):
     node = member()
     say(node, message)
     assert (node.raft.role, node.raft.term, node.raft.leader) == (Role.FOLLOWER, 1, 2)
@@ -130,7 +130,7 @@ def in_role(role: Role):
 
 
 @pytest.mark.parametrize("role", [Role.FOLLOWER, Role.PRECANDIDATE, Role.CANDIDATE])
-def test_whoever_does_not_lead_says_so_when_asked_for_a_read(role):
+def test_a_non_leader_refuses_a_read(role):
     node = in_role(role)
     term = node.raft.term
     assert say(node, ReadRequest(term, 2, 1, 7)) == [ReadReply(term, 1, 2, 7, 0)]
@@ -145,7 +145,7 @@ def test_whoever_does_not_lead_says_so_when_asked_for_a_read(role):
         (Role.LEADER, False),
     ],
 )
-def test_every_role_answers_questions_and_requests_of_its_own_term(role, granted):
+def test_every_role_responds_to_pre_votes_and_requests_of_its_own_term(role, granted):
     node = in_role(role)
     term = node.raft.term
     asked = say(node, PreVote(term, 2, 1, 5, term))
@@ -155,7 +155,7 @@ def test_every_role_answers_questions_and_requests_of_its_own_term(role, granted
     assert node.raft.role is role
 
 
-def test_who_only_asks_follows_a_leader_that_probes_and_stands_when_told_to():
+def test_a_pre_candidate_follows_a_probing_leader_and_campaigns_on_timeout_now():
     node = in_role(Role.PRECANDIDATE)
     assert say(node, ReadProbe(1, 2, 1, 3)) == [ReadProbeReply(1, 1, 2, 3)]
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 2)
@@ -180,7 +180,7 @@ def test_who_only_asks_follows_a_leader_that_probes_and_stands_when_told_to():
         InstallSnapshot(1, 2, 1, Snapshot(5, 1, Membership(), b"")),
     ],
 )
-def test_what_no_member_says_is_counted_each_time(message):
+def test_impossible_messages_are_counted_each_time(message):
     node = member()
     say(node, message, message, message)
     assert node.raft.ignored == 3
@@ -217,7 +217,7 @@ def shortened() -> Log:
     return log
 
 
-def test_a_shortened_log_gives_out_what_is_asked_for():
+def test_a_compacted_log_returns_the_requested_entries():
     log = shortened()
     assert [entry.index for entry in log.entries()] == [4, 5, 6, 7]
     assert [entry.index for entry in log.entries(5, 6)] == [5, 6]
@@ -228,7 +228,7 @@ def test_a_shortened_log_gives_out_what_is_asked_for():
             log.entry(index)
 
 
-def test_a_shortened_log_replaces_what_conflicts():
+def test_a_compacted_log_replaces_conflicting_entries():
     log = shortened()
     log.merge((Entry(2, 5, b"2.5"), Entry(4, 6, b"new")))
     assert [(entry.index, entry.term) for entry in log.entries()] == [(4, 2), (5, 2), (6, 4)]
@@ -244,7 +244,7 @@ def test_terms_must_not_fall_at_the_floor_either():
         log.check_order()
 
 
-def test_a_change_is_looked_for_exactly_where_asked():
+def test_a_membership_change_is_searched_only_in_the_given_range():
     entries = [*log_of([1, 1, 1, 1, 1, 1])]
     entries[4] = Entry(1, 5, b"change", EntryKind.CONFIG)
     log = Log(entries, committed=6, applied=4)
@@ -261,7 +261,7 @@ def test_a_change_is_looked_for_exactly_where_asked():
 
 
 @pytest.mark.parametrize(("limit", "count"), [(1, 1), (5, 1), (6, 2), (8, 2), (9, 3), (99, 3)])
-def test_a_batch_takes_as_many_as_fit(limit, count):
+def test_a_batch_takes_as_many_entries_as_fit(limit, count):
     log = Log(tuple(Entry(1, index, b"abc") for index in (1, 2, 3)))
     assert len(log.batch(1, limit)) == count
     assert len(log.batch(2, limit)) == min(count, 2)
@@ -351,7 +351,7 @@ def leased(**settings: object):
     return node
 
 
-def test_a_lease_without_drift_lasts_two_ticks_less_than_an_election_time_out():
+def test_a_lease_without_drift_lasts_two_ticks_less_than_an_election_timeout():
     node = leased(election_ticks=200, drift_percent=0)
     node.tick()
     drain(node)
@@ -389,7 +389,7 @@ def test_a_leader_elected_again_begins_without_a_lease():
     assert node.has_lease is False
 
 
-def test_an_answer_to_the_last_round_before_a_change_gives_no_lease():
+def test_a_response_to_the_last_round_before_a_change_gives_no_lease():
     node = leased(dynamic=True)
     node.tick()
     drain(node)
@@ -408,7 +408,7 @@ def test_an_answer_to_the_last_round_before_a_change_gives_no_lease():
 # ── membership ───────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_joint_configuration_is_left_once_though_it_is_looked_at_often():
+def test_a_joint_configuration_is_left_once_though_it_is_checked_often():
     group = Group.of(1, dynamic=True)
     group.elect(1)
     group[1].propose_conf_change(add_voter(1))
@@ -432,7 +432,7 @@ def test_a_reply_is_kept_for_as_often_as_it_is_asked_for():
 
 
 @pytest.mark.parametrize(("lifetime", "limit"), [(0, 1), (1, 0)])
-def test_a_table_that_could_hold_nothing_is_a_mistake(lifetime, limit):
+def test_a_session_table_without_capacity_is_an_error(lifetime, limit):
     SessionTable(lifetime=1, limit=1)
     with pytest.raises(AssertionError):
         SessionTable(lifetime, limit)
@@ -455,4 +455,4 @@ def test_a_snapshot_made_elsewhere_is_kept_if_it_is_newer():
     assert node.raft.snapshot is third
     with pytest.raises(AssertionError) as caught:
         node.keep_snapshot(Snapshot(4, 1, Membership((1,)), b""))
-    assert str(caught.value).splitlines()[0] == "only what is applied is in a snapshot"
+    assert str(caught.value).splitlines()[0] == "a snapshot cannot exceed the applied index"

@@ -1,4 +1,4 @@
-"""A member is told that its leader is gone, and helps to elect the next one at once."""
+"""A member that is notified of its leader's loss helps to elect the next one at once."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from simswarm.swarm.raft import LeaderHeartbeat, PreVote, RequestVote, RequestVo
 from tests.swarm.raft.harness import Group, drain, member, say
 
 
-def test_who_forgot_its_leader_votes_at_once():
+def test_a_member_that_forgot_its_leader_votes_at_once():
     node = member()
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     assert say(node, RequestVote(2, 3, 1, 0, 0)) == []
@@ -16,7 +16,7 @@ def test_who_forgot_its_leader_votes_at_once():
     assert say(node, RequestVote(2, 3, 1, 0, 0)) == [RequestVoteReply(2, 1, 3, True)]
 
 
-def test_with_pre_vote_too():
+def test_forgetting_the_leader_works_with_pre_vote():
     node = member(pre_vote=True)
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     assert [answer.granted for answer in say(node, PreVote(2, 3, 1, 0, 0))] == [False]
@@ -24,7 +24,7 @@ def test_with_pre_vote_too():
     assert [answer.granted for answer in say(node, PreVote(2, 3, 1, 0, 0))] == [True]
 
 
-def test_a_majority_that_forgets_elects_without_waiting_for_a_time_out():
+def test_a_majority_that_forgets_elects_without_waiting_for_a_timeout():
     group = Group.of(3, pre_vote=True)
     group.elect(1)
     group.isolate(1)
@@ -37,7 +37,7 @@ def test_a_majority_that_forgets_elects_without_waiting_for_a_time_out():
     assert (group[3].raft.role, group[3].raft.term) == (Role.LEADER, 2)
 
 
-def test_a_leader_that_lives_after_all_is_heard_as_before():
+def test_a_forgotten_leader_that_is_alive_is_followed_again():
     node = member()
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     node.forget_leader()
@@ -53,7 +53,7 @@ def test_a_vote_given_in_this_term_still_binds():
     assert say(node, RequestVote(2, 3, 1, 0, 0)) == [RequestVoteReply(2, 1, 3, False)]
 
 
-def test_there_may_be_nothing_to_forget():
+def test_forgetting_without_a_leader_does_nothing():
     node = member()
     assert not node.forget_leader()
     node.campaign()

@@ -1,6 +1,6 @@
-"""Golden conversations (`golden/*.txt`): what members say, readable beside the paper.
+"""Golden tests of the messages between members (`golden/*.txt`), to be read with the Raft paper.
 
-`SIMSWARM_REWRITE_GOLDEN=1` writes them anew; commit a rewrite only if you understand it.
+`SIMSWARM_REWRITE_GOLDEN=1` regenerates the files; commit a change only if you understand it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Whatever a peer says, a member neither raises nor breaks its own state."""
+"""No message from a peer makes a member raise an exception or corrupt its state."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ def test_no_message_makes_a_member_raise_or_break_an_invariant(role, prepared, s
     ],
     ids=["stranger", "misdirected", "oneself", "absurd term"],
 )
-def test_messages_that_are_none_of_ours_are_counted_and_dropped(message):
+def test_foreign_messages_are_counted_and_dropped(message):
     node = member(terms=(1,))
     assert say(node, message) == []
     assert (node.raft.ignored, node.raft.term) == (1, 1)

@@ -71,7 +71,7 @@ def test_a_learner_that_falls_silent_is_no_longer_caught_up():
     assert caught_up(group)
 
 
-def test_voters_are_not_watched_and_a_promoted_learner_is_one():
+def test_voters_including_promoted_learners_are_not_tracked():
     group = with_learner()
     group.heal()
     group.tick(1, 3)
@@ -82,7 +82,7 @@ def test_voters_are_not_watched_and_a_promoted_learner_is_one():
     assert not caught_up(group)
 
 
-def test_a_new_leader_watches_the_learners_it_finds():
+def test_a_new_leader_tracks_existing_learners():
     group = with_learner()
     group.heal()
     group.tick(1, 3)
@@ -95,30 +95,30 @@ def test_a_new_leader_watches_the_learners_it_finds():
 
 
 @pytest.mark.parametrize(("ticks", "short"), [(LIMIT - 1, True), (LIMIT, False)])
-def test_a_round_is_short_if_it_ends_within_an_election_time_out(ticks, short):
+def test_a_round_is_short_if_it_ends_within_an_election_timeout(ticks, short):
     learner = Progress(1, window=9)
-    learner.begin_round(20, ticks=100)
+    learner.begin_catch_up_round(20, ticks=100)
     learner.match = 20
-    learner.update_round(30, 100 + ticks, LIMIT)
+    learner.update_catch_up_round(30, 100 + ticks, LIMIT)
     assert (learner.caught_up, learner.round_end, learner.round_began) == (short, 30, 100 + ticks)
 
 
 @pytest.mark.parametrize(("ticks", "still"), [(LIMIT - 1, True), (LIMIT, False)])
-def test_a_round_that_takes_long_ends_the_good_opinion(ticks, still):
+def test_a_long_round_resets_the_caught_up_status(ticks, still):
     learner = Progress(1, window=9)
-    learner.begin_round(20, ticks=0)
+    learner.begin_catch_up_round(20, ticks=0)
     learner.match = 19
     learner.caught_up = True
-    learner.update_round(30, ticks, LIMIT)
+    learner.update_catch_up_round(30, ticks, LIMIT)
     assert (learner.caught_up, learner.round_end, learner.round_began) == (still, 20, 0)
 
 
 def test_only_a_short_round_after_a_long_one_makes_it_caught_up():
     learner = Progress(1, window=9)
-    learner.begin_round(20, ticks=0)
+    learner.begin_catch_up_round(20, ticks=0)
     learner.match = 20
-    learner.update_round(30, 50, LIMIT)
+    learner.update_catch_up_round(30, 50, LIMIT)
     assert not learner.caught_up
     learner.match = 30
-    learner.update_round(30, 51, LIMIT)
+    learner.update_catch_up_round(30, 51, LIMIT)
     assert learner.caught_up

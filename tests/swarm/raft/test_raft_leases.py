@@ -1,7 +1,7 @@
-"""Leases on clocks that drift within the stated bound, with pauses, crashes and cuts (I15, I17).
+"""Leases under bounded clock drift, with pauses, crashes and partitions (I15, I17).
 
-That a promise outlasts a crash is too rare a chain to be met here in seconds; a test in
-`test_raft_reads.py` holds it.
+Random runs of a few seconds rarely test that a lease promise survives a crash, so a test in
+`test_raft_reads.py` covers that.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ SHORT = 30_000
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
-def test_whoever_has_a_lease_reads_nothing_old(seed):
+def test_a_lease_holder_serves_no_stale_read(seed):
     run(seed, SHORT)
 
 
-def test_leases_are_held_and_leaders_change_enough_to_mean_something():
+def test_the_runs_have_enough_leases_and_leader_changes_to_be_meaningful():
     groups = [run(seed, SHORT) for seed in range(6)]
     assert sum(group.leases for group in groups) > 1000
     assert sum(len(group.observer.leaders) for group in groups) > 20
@@ -32,7 +32,7 @@ def test_leases_are_held_and_leaders_change_enough_to_mean_something():
 @pytest.mark.parametrize(
     "ten", [*range(4), *(pytest.param(ten, marks=pytest.mark.soak) for ten in range(4, 20))]
 )
-def test_hundreds_of_groups_read_nothing_old(ten):
+def test_hundreds_of_groups_serve_no_stale_read(ten):
     for seed in range(100 + 10 * ten, 110 + 10 * ten):
         run(seed)
 
@@ -53,7 +53,7 @@ def lease_lasts_twice_as_long(patch):
 
 
 def lease_begins_with_the_answer(patch):
-    confirm = reads._confirm
+    confirm = reads._complete_confirmed_reads
 
     def mutant(raft):
         before = raft.reads.lease_from
@@ -61,7 +61,7 @@ def lease_begins_with_the_answer(patch):
         if raft.reads.lease_from > before:
             raft.reads.lease_from = raft.ticks + raft.reads.missed_ticks
 
-    patch.setattr(reads, "_confirm", mutant)
+    patch.setattr(reads, "_complete_confirmed_reads", mutant)
 
 
 def lease_outlives_a_transfer(patch):

@@ -1,4 +1,4 @@
-"""Changes of membership: simple, joint, learners, the fault of 2015 (THESIS 4)."""
+"""Membership changes: simple, joint, learners, and the bug found in 2015 (THESIS 4)."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ TRIO = Membership((1, 2, 3))
         ),
     ],
 )
-def test_what_a_change_makes_of_three_voters(wanted, after):
+def test_changes_of_a_three_voter_configuration_give_the_expected_result(wanted, after):
     assert change(TRIO, wanted) == after
 
 
@@ -192,7 +192,7 @@ def make(group: Group, wanted: ConfChange, by: int = 1) -> None:
     group.pump()
 
 
-def test_a_change_is_in_force_once_applied_and_everywhere():
+def test_a_change_takes_effect_on_every_member_once_applied():
     group = led()
     index = group[1].propose_conf_change(remove(3))
     assert group[1].raft.membership == TRIO
@@ -225,7 +225,7 @@ def test_one_change_at_a_time():
     assert group[1].propose_conf_change(remove(3)) is None
 
 
-def test_a_new_leader_first_applies_what_it_took_over():
+def test_a_new_leader_first_applies_inherited_entries():
     group = led()
     group.cut = {(2, 1), (3, 1)}
     group[1].propose_conf_change(remove(3))
@@ -248,7 +248,7 @@ def test_a_new_leader_first_applies_what_it_took_over():
         (1, several((REMOVE, 1), (REMOVE, 2), (REMOVE, 3)), "last voter"),
     ],
 )
-def test_refusals_say_why(who, wanted, why):
+def test_refusals_give_a_reason(who, wanted, why):
     group = led()
     assert why in group[who].conf_change_refusal(wanted)
     assert group[who].propose_conf_change(wanted) is None
@@ -320,7 +320,7 @@ def test_members_not_known_yet_are_heard(message):
 @pytest.mark.parametrize(
     "message", [AppendEntriesReply(9, 9, 1, 5), RequestVoteReply(9, 9, 1, True)]
 )
-def test_answers_of_strangers_count_for_nothing(message):
+def test_responses_of_non_members_are_ignored(message):
     group = led()
     say(group[1], message)
     assert (group[1].raft.term, group[1].raft.ignored) == (1, 1)
@@ -340,7 +340,7 @@ def test_a_learner_gets_the_log_and_counts_for_no_majority():
     assert group[1].raft.role is Role.FOLLOWER, "a learner is no quorum to be in touch with"
 
 
-def test_a_learner_neither_stands_nor_is_asked_for_votes():
+def test_a_learner_neither_campaigns_nor_is_asked_for_votes():
     group = led()
     join(group, 4)
     make(group, add_learner(4))
@@ -473,7 +473,7 @@ def test_leaving_waits_for_a_transfer_that_fails():
     assert node.raft.membership == Membership((1, 2))
 
 
-def test_whoever_leads_next_leaves_the_joint_configuration():
+def test_the_next_leader_leaves_the_joint_configuration():
     group = led()
     group[1].propose_conf_change(several((REMOVE, 1), transition=Transition.JOINT))
     for message in drain(group[1]):
@@ -490,7 +490,7 @@ def test_whoever_leads_next_leaves_the_joint_configuration():
 # ── going ────────────────────────────────────────────────────────────────────────────────────
 
 
-def test_who_leaves_is_told():
+def test_a_removed_member_is_notified():
     group = led()
     make(group, remove(3))
     assert group[3].raft.membership == Membership((1, 2))
@@ -499,7 +499,7 @@ def test_who_leaves_is_told():
     assert group[3].raft.role is Role.FOLLOWER
 
 
-def test_who_left_unaware_does_not_disturb():
+def test_a_member_unaware_of_its_removal_does_not_disrupt_the_group():
     group = led()
     group.isolate(3)
     make(group, remove(3))
@@ -537,7 +537,7 @@ def test_a_removed_leader_takes_no_more_proposals_and_does_not_count_itself():
 
 
 @pytest.mark.parametrize("pre_vote", [False, True])
-def test_of_two_the_one_that_lost_its_vote_helps_the_other_that_does_not_know(pre_vote):
+def test_in_a_group_of_two_the_removed_voter_helps_the_one_that_is_unaware(pre_vote):
     """Member 1 removed itself and crashed; it alone knows, and its log is ahead."""
     config = encode_change(remove(1))
     entries = (Entry(1, 1, b""), Entry(1, 2, config, EntryKind.CONFIG), Entry(1, 3, b"x"))
@@ -571,7 +571,7 @@ def test_a_removed_voter_campaigns_again_at_each_request():
         assert node.raft.role is Role.PRECANDIDATE
 
 
-def test_a_helper_that_gets_a_vote_while_it_leads_stays():
+def test_a_removed_leader_that_becomes_a_voter_again_stays_leader():
     """It stood without one; what makes it a voter was in its log already."""
     configs = history(add_learner(1), several((ADD, 1), transition=Transition.JOINT_EXPLICIT))
     entries = [*configs, Entry(1, 3, b"x")]
@@ -590,7 +590,7 @@ def test_a_helper_that_gets_a_vote_while_it_leads_stays():
 
 
 @pytest.mark.parametrize("members", [(1,), (1, 2)])
-def test_a_leader_by_its_own_vote_alone_is_heard_only_when_that_vote_is_durable(members):
+def test_a_leader_elected_by_its_own_vote_sends_only_once_that_vote_is_durable(members):
     """A crash would make it use the term again, for other entries."""
     node = started(history(add_learner(9)), commit=1, applied=1, founders=members)
     node.campaign()
@@ -638,7 +638,7 @@ def test_a_member_that_has_not_applied_a_committed_change_does_not_campaign():
     assert node.raft.role is Role.CANDIDATE
 
 
-def test_changes_applied_before_a_restart_are_in_force():
+def test_changes_applied_before_a_restart_are_in_effect():
     assert started(history(remove(3)), commit=1, applied=1).raft.membership == Membership((1, 2))
 
 

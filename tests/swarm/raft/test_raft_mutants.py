@@ -1,12 +1,12 @@
-"""Bugs planted in Raft, one at a time: the observer catches each of them in the soup.
+"""The observer catches each bug that is planted in Raft, in random runs of the `Soup`.
 
-Each mutant is one rule of the protocol left out. `check_invariants` is switched off, so that what
-catches it is the observer, which knows only what members say, apply and store.
+Each mutant omits one rule of the protocol. `check_invariants` is disabled, so that only the
+observer can catch it, from the entries and messages that members send, apply and store.
 
-Two classic mutants are equivalent here, and only the paper tests tell them: "acknowledge the own
-last index" and "commit up to the own last index" need an append that matches and yet proves less
-than the log holds of another leader's; with a no-op at term start and both hints on rejection, the
-first append that matches always meets the conflict.
+Two classic mutants are equivalent here, and only the tests of the paper's rules detect them:
+"acknowledge the own last index" and "commit up to the own last index". Both need an append that
+matches, but ends before the follower's entries from another leader. With a no-op at the start of
+each term and both hints on rejection, the first matching append always reaches the conflict.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def acknowledgement_does_not_wait_for_the_disk(patch):
     def mutant(raft, leader, index):
         raft.send(AppendEntriesReply(raft.term, raft.id, leader, index))
 
-    patch.setattr(follower_rules, "_acknowledge", mutant)
+    patch.setattr(follower_rules, "_acknowledge_append", mutant)
 
 
 def entries_of_earlier_terms_are_counted(patch):
@@ -221,7 +221,7 @@ def first_violation() -> str:
 
 
 @pytest.mark.parametrize(("mutant", "name"), UNSAFE, ids=[mutant.__name__ for mutant, _ in UNSAFE])
-def test_the_observer_catches(mutant, name, monkeypatch):
+def test_the_observer_catches_the_mutant(mutant, name, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
     mutant(monkeypatch)
     violation = first_violation()
@@ -232,7 +232,7 @@ def test_the_observer_catches(mutant, name, monkeypatch):
 
 
 def old_leader_is_not_told_of_the_larger_term(patch):
-    patch.setattr(step_rules, "_on_smaller_term", lambda raft, message: None)
+    patch.setattr(step_rules, "_on_stale_term_message", lambda raft, message: None)
 
 
 def full_window_is_silent(patch):
@@ -245,12 +245,12 @@ def full_window_is_silent(patch):
 
 
 def rejection_is_ignored(patch):
-    patch.setattr(leader_rules, "_on_rejection", lambda raft, message, progress: None)
+    patch.setattr(leader_rules, "_on_append_rejected", lambda raft, message, progress: None)
 
 
 def heartbeat_answer_does_not_renew_appends(patch):
     def mutant(raft, message):
-        raft.progress[message.source].heard = raft.ticks
+        raft.progress[message.source].last_contact = raft.ticks
 
     patch.setitem(RULES[Role.LEADER], LeaderHeartbeatReply, mutant)
 
@@ -286,6 +286,6 @@ def first_disagreement() -> str:
 
 
 @pytest.mark.parametrize("mutant", STUCK)
-def test_a_quiet_time_shows(mutant, monkeypatch):
+def test_a_fault_free_period_exposes_the_mutant(mutant, monkeypatch):
     mutant(monkeypatch)
     assert first_disagreement().split()[0] in ("V1", "V4")

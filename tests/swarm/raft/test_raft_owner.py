@@ -60,7 +60,7 @@ def test_the_commit_index_is_stored_when_something_else_is():
     assert node.ready().hard_state == HardState(1, 0, 2)
 
 
-def test_every_change_of_role_leader_or_term_is_told_once():
+def test_every_change_of_role_leader_or_term_is_reported_once():
     group = Group.of(3)
     node = group[1]
     node.campaign()
@@ -73,7 +73,7 @@ def test_every_change_of_role_leader_or_term_is_told_once():
     assert [batch.soft for batch in settle(node)] == [SoftState(Role.FOLLOWER, 3, 2)]
 
 
-def test_a_candidate_that_stands_again_tells_its_new_term():
+def test_a_candidate_that_campaigns_again_reports_its_new_term():
     node = member()
     node.campaign()
     settle(node)
@@ -121,7 +121,7 @@ def test_large_logs_travel_in_messages_of_limited_size():
     assert all(sum(len(e.data) for e in m.entries) <= 20 for m in appends)
 
 
-def test_no_more_appends_are_under_way_than_the_window_allows():
+def test_no_more_appends_are_in_flight_than_the_window_allows():
     group = Group.of(3, max_inflight=4)
     group.elect(1)
     group.isolate(3)
@@ -154,7 +154,7 @@ def test_a_peer_out_of_reach_is_probed_instead_of_streamed_to():
 # ── durability ───────────────────────────────────────────────────────────────────────────────
 
 
-def test_only_what_promises_durability_waits_for_it():
+def test_only_messages_that_promise_durability_wait_for_the_disk():
     group = Group.of(3)
     node = group[1]
     node.campaign()
@@ -173,7 +173,7 @@ def test_only_what_promises_durability_waits_for_it():
     assert not out.durable_first, "a slow disk must not silence a follower"
 
 
-def test_a_repeated_append_is_acknowledged_behind_the_write_still_under_way():
+def test_a_repeated_append_is_acknowledged_behind_the_write_still_in_flight():
     """The second batch writes nothing, but its message depends on the first one's write."""
     node = member()
     append = AppendEntries(1, 2, 1, 0, 0, 0, log_of((1,)))
@@ -185,7 +185,7 @@ def test_a_repeated_append_is_acknowledged_behind_the_write_still_under_way():
     assert [out.durable_first for out in batch.messages] == [True]
 
 
-def test_a_single_member_commits_when_its_disk_says_so():
+def test_a_single_member_commits_when_its_write_is_durable():
     node = member(members=(1,))
     node.campaign()
     batch = node.ready()
@@ -210,12 +210,12 @@ def test_a_majority_of_followers_commits_before_a_slow_leaders_disk():
 # ── restart ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_restarted_member_applies_again_what_it_knows_to_be_committed():
+def test_a_restarted_member_reapplies_committed_entries():
     node = member(terms=(1, 1, 1), commit=2)
     assert [entry.index for entry in node.ready().committed] == [1, 2]
 
 
-def test_a_restarted_member_applies_only_what_its_state_lacks():
+def test_a_restarted_member_applies_only_entries_missing_from_its_state():
     node = RawNode(
         RaftConfig(1, (1, 2, 3)),
         Entropy(1),
@@ -271,7 +271,7 @@ def test_a_leader_ignores_a_call_to_campaign():
     assert (group[1].raft.role, group[1].raft.term) == (Role.LEADER, 1)
 
 
-def test_a_copied_member_lives_its_own_life():
+def test_a_copied_member_is_independent():
     group = Group.of(3)
     group.elect(1)
     twin = copy.deepcopy(group[1])
@@ -299,7 +299,7 @@ def test_settings_that_cannot_work_are_refused(wrong):
         RawNode(RaftConfig(**{"id": 1, "members": (1, 2, 3), **wrong}), Entropy(1))
 
 
-def test_the_same_entropy_gives_the_same_time_outs():
+def test_the_same_entropy_gives_the_same_timeouts():
     def time_outs():
         node = RawNode(RaftConfig(1, (1, 2, 3)), Entropy("seed").fork("m1"))
         drawn = []
@@ -312,6 +312,6 @@ def test_the_same_entropy_gives_the_same_time_outs():
     assert len(set(time_outs())) > 3
 
 
-def test_say_is_quiet_for_a_stale_answer():
+def test_a_stale_response_causes_no_messages():
     node = member(term=4)
     assert say(node, LeaderHeartbeatReply(3, 2, 1)) == []

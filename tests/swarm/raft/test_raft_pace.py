@@ -83,7 +83,7 @@ def test_an_acknowledgement_that_decides_nothing_leaves_nothing_to_do():
     assert node.has_ready() is False
 
 
-def test_a_commit_by_the_leaders_disk_is_told_at_once():
+def test_a_commit_by_the_leaders_disk_is_announced_at_once():
     node = alone(5)
     say(node, *[have(node, peer, 1) for peer in (2, 3, 4, 5)])
     node.propose(b"a")
@@ -140,7 +140,7 @@ def test_a_refusal_skips_the_leaders_own_later_terms_at_once():
     assert (probe.previous_index, probe.previous_term) == (1, 1)
 
 
-def test_an_answer_renews_the_right_to_send():
+def test_a_response_unpauses_replication():
     node = alone()
     progress = node.raft.progress[2]
     assert progress.paused is True
@@ -156,7 +156,7 @@ def test_an_answer_renews_the_right_to_send():
 # ── one follower ─────────────────────────────────────────────────────────────────────────────
 
 
-def test_what_is_no_news_is_said_to_be_none():
+def test_a_stale_update_is_reported_as_unchanged():
     progress = Progress(5, window=3)
     assert progress.on_acknowledged(4) is True
     assert progress.on_acknowledged(4) is False
@@ -180,15 +180,15 @@ def test_a_refusal_takes_back_the_commit_index_that_was_sent():
     ("sent", "following", "committed", "can"),
     [(2, 4, 9, True), (3, 4, 9, False), (4, 5, 9, False), (2, 9, 2, False), (2, 9, 3, True)],
 )
-def test_a_commit_index_is_worth_telling_if_it_is_news_of_what_was_sent(
+def test_a_commit_index_is_sent_only_if_it_advances_over_sent_entries(
     sent, following, committed, can
 ):
     progress = Progress(following, window=3)
     progress.sent_commit = sent
-    assert progress.can_learn_commit(committed) is can
+    assert progress.can_advance_commit_index(committed) is can
 
 
-def test_a_new_state_may_send():
+def test_a_change_of_progress_state_unpauses_replication():
     progress = Progress(5, window=1)
     progress.become_replicate()
     progress.on_sent(1)
@@ -212,7 +212,7 @@ def compacted(**settings: object) -> RawNode:
     return node
 
 
-def test_appends_go_on_as_soon_as_the_snapshot_is_acknowledged():
+def test_appends_continue_as_soon_as_the_snapshot_is_acknowledged():
     node = compacted()
     node.propose(b"b")
     assert to(drain(node), 3) == []
@@ -240,7 +240,7 @@ def test_after_a_report_nothing_is_sent_before_the_next_sign_of_life(arrived):
 
 
 @pytest.mark.parametrize("ticks", [5, 6])
-def test_a_snapshot_is_sent_again_after_so_many_ticks(ticks):
+def test_a_snapshot_is_sent_again_after_its_timeout(ticks):
     node = compacted(snapshot_ticks=6, check_quorum=False)
     for _ in range(ticks):
         node.tick()
@@ -264,7 +264,7 @@ def test_the_time_of_a_snapshot_counts_from_when_it_was_sent():
 # ── handing over ─────────────────────────────────────────────────────────────────────────────
 
 
-def test_who_is_to_take_over_is_brought_up_to_date_at_once():
+def test_a_transfer_target_is_brought_up_to_date_at_once():
     node = alone()
     say(node, have(node, 2, 1), have(node, 3, 1))
     node.propose(b"a")
@@ -276,7 +276,7 @@ def test_who_is_to_take_over_is_brought_up_to_date_at_once():
     assert [entry.index for entry in append.entries] == [2]
 
 
-def test_a_transfer_given_up_is_over():
+def test_an_abandoned_transfer_ends():
     node = alone()
     say(node, have(node, 2, 1))
     node.transfer_leadership(3)
@@ -309,7 +309,7 @@ def test_a_transfer_ends_when_its_target_is_removed_and_only_then(removed, targe
 # ── the group changes ────────────────────────────────────────────────────────────────────────
 
 
-def test_a_newcomer_has_a_whole_time_out_before_its_silence_counts():
+def test_a_new_member_gets_a_full_timeout_before_it_counts_as_inactive():
     group = dynamic_leader()
     group.nodes[4] = RawNode(RaftConfig(4, (1, 2, 3), dynamic=True), FixedEntropy())
     group.applied[4] = []
@@ -317,13 +317,13 @@ def test_a_newcomer_has_a_whole_time_out_before_its_silence_counts():
     group.tick(1, 9)
     group[1].propose_conf_change(add_voter(4))
     group.pump()
-    assert group[1].raft.progress[4].heard == 9
+    assert group[1].raft.progress[4].last_contact == 9
     group.isolate(2)
     group.tick(1, 1)
     assert group[1].raft.role is Role.LEADER
 
 
-def test_who_is_left_out_of_the_group_hears_why():
+def test_a_member_outside_the_group_gets_the_reason():
     group = dynamic_leader()
     node = group[1]
     node.propose_conf_change(remove(3))
@@ -340,7 +340,7 @@ def test_a_leader_that_left_knows_no_leader():
     assert group[2].raft.commit == group[1].raft.commit == 3, "it said so before it went"
 
 
-def test_changes_count_to_what_is_limited():
+def test_membership_changes_count_toward_the_uncommitted_limit():
     group = Group.of(3, dynamic=True, max_uncommitted_bytes=50)
     group.elect(1)
     node = group[1]
@@ -352,14 +352,14 @@ def test_changes_count_to_what_is_limited():
     assert node.raft.unapplied_bytes == 0
 
 
-def test_a_single_byte_under_way_counts():
+def test_a_single_byte_in_flight_counts():
     node = alone(max_uncommitted_bytes=10)
     assert node.propose(b"1") == 2
     assert node.propose(b"1234567890") is None
     assert node.propose(b"123456789") == 3
 
 
-def test_what_a_new_leader_has_applied_takes_no_room():
+def test_entries_that_a_new_leader_has_applied_do_not_count_toward_the_limit():
     node = member(terms=(1, 1), commit=1, max_uncommitted_bytes=100)
     settle(node)
     node.campaign()
@@ -389,7 +389,7 @@ def test_an_old_write_does_not_prove_the_vote_of_a_leader_by_itself():
     assert node.raft.term_unwritten is False
 
 
-def test_a_leader_out_of_touch_stays_exactly_as_long_as_it_may():
+def test_an_isolated_leader_steps_down_exactly_at_its_timeout():
     node = alone()
     say(node, have(node, 2, 1))
     for _ in range(19):
@@ -399,7 +399,7 @@ def test_a_leader_out_of_touch_stays_exactly_as_long_as_it_may():
     assert node.raft.role is Role.FOLLOWER
 
 
-def test_a_handover_is_said_once_per_answer():
+def test_timeout_now_is_sent_once_per_response():
     node = alone()
     say(node, have(node, 2, 1))
     node.transfer_leadership(2)
@@ -409,7 +409,7 @@ def test_a_handover_is_said_once_per_answer():
     assert to(again, 3, LeaderHeartbeat) == []
 
 
-def test_the_last_entry_follows_at_once_also_where_nothing_else_is_news():
+def test_the_last_entry_is_sent_at_once_even_without_other_updates():
     node = alone(max_message_bytes=1)
     say(node, have(node, 2, 1), have(node, 3, 1))
     node.report_unreachable(3)

@@ -15,7 +15,7 @@ def log_with(sizes: list[int], committed: int) -> Log:
 
 
 @given(st.lists(st.integers(0, 9), max_size=12), st.integers(1, 20), st.data())
-def test_portions_fit_the_limit_and_together_are_all_that_is_committed(sizes, limit, data):
+def test_batches_fit_the_limit_and_cover_all_committed_entries(sizes, limit, data):
     committed = data.draw(st.integers(0, len(sizes)))
     log = log_with(sizes, committed)
     handed: list[Entry] = []
@@ -43,7 +43,7 @@ def test_an_owner_that_takes_all_batches_gets_everything_in_order():
     assert batches == [[1, 2], [3, 4]]
 
 
-def test_followers_hear_of_a_commit_also_when_it_is_handed_out_in_portions():
+def test_followers_learn_of_a_commit_that_is_returned_in_batches():
     group = Group.of(3, max_apply_bytes=4)
     group.elect(1)
     for text in (b"one", b"two", b"three"):

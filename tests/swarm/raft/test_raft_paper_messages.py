@@ -1,4 +1,4 @@
-"""PAPER figure 2, AppendEntries and RequestVote: what a receiver does, sentence by sentence."""
+"""PAPER figure 2: the receiver's rules for AppendEntries and RequestVote, one by one."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_an_append_at_the_start_always_matches():
         ((), 0, (1, 2, 2), [1, 2, 2]),
     ],
 )
-def test_a_conflicting_entry_and_all_after_it_give_way(own, previous, sent, result):
+def test_a_conflicting_entry_and_all_after_it_are_replaced(own, previous, sent, result):
     """3. If an existing entry conflicts: delete it and all that follow it.
     4. Append any new entries not already in the log."""
     node = member(terms=own)
@@ -172,7 +172,7 @@ def test_a_vote_request_of_an_earlier_term_gets_no_vote():
 @pytest.mark.parametrize(
     ("vote", "candidate", "granted"), [(0, 2, True), (2, 2, True), (3, 2, False), (1, 2, False)]
 )
-def test_one_vote_a_term_and_the_same_answer_to_the_same_candidate(vote, candidate, granted):
+def test_one_vote_a_term_and_the_same_response_to_the_same_candidate(vote, candidate, granted):
     """2. If votedFor is null or candidateId …"""
     node = member(term=3, vote=vote)
     for _ in range(2):
@@ -210,7 +210,7 @@ def test_no_vote_in_a_term_whose_leader_is_known():
     assert not answer.granted
 
 
-def test_a_split_vote_is_settled_by_the_next_time_out():
+def test_a_split_vote_is_settled_by_the_next_timeout():
     """5.2: candidates split the votes; each times out and starts again."""
     group = Group.of(4)
     for id in (1, 2):

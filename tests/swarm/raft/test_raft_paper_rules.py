@@ -46,7 +46,7 @@ def test_term_vote_and_log_survive_a_restart():
     assert say(node, RequestVote(5, 3, 1, 9, 5)) == [RequestVoteReply(5, 1, 3, False)]
 
 
-def test_a_new_term_or_vote_is_given_to_the_disk_with_the_answer():
+def test_a_new_term_or_vote_is_given_to_the_disk_with_the_response():
     """Persistent state is updated before responding to RPCs."""
     node = member()
     node.step(RequestVote(7, 2, 1, 0, 0))
@@ -75,7 +75,7 @@ def test_nothing_is_written_when_only_the_commit_index_rises():
 # ── all servers ──────────────────────────────────────────────────────────────────────────────
 
 
-def test_what_is_committed_is_applied_in_order_once():
+def test_committed_entries_are_applied_in_order_once():
     """If commitIndex > lastApplied: increment lastApplied, apply log[lastApplied]."""
     node = member(terms=(1, 1, 1, 1))
     applied = []
@@ -114,7 +114,7 @@ def test_a_larger_term_makes_a_follower_of_that_term(message, role):
 # ── followers ────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_follower_only_answers():
+def test_a_follower_only_responds():
     """Followers issue no requests on their own but simply respond."""
     node = member()
     for _ in range(9):
@@ -154,7 +154,7 @@ def test_only_a_leader_or_a_granted_vote_resets_the_election_timer(message, wait
     assert (node.raft.role is Role.FOLLOWER) == waits_again
 
 
-def test_time_outs_are_drawn_afresh_from_the_range():
+def test_timeouts_are_drawn_afresh_from_the_range():
     """Election timeouts are chosen randomly from a fixed interval (5.2)."""
     node = RawNode(RaftConfig(1, (1, 2, 3)), Entropy(3))
     drawn = set()
@@ -204,7 +204,7 @@ def test_votes_from_a_majority_make_a_leader(size, answers, role):
     assert node.raft.role is role
 
 
-def test_a_voter_counts_once_however_often_its_answer_arrives():
+def test_a_voter_counts_once_however_often_its_response_arrives():
     node = member(members=range(1, 6))
     node.campaign()
     for _ in range(5):
@@ -221,7 +221,7 @@ def test_a_vote_of_an_earlier_candidacy_does_not_count():
 
 
 @pytest.mark.parametrize("kind", ["append", "heartbeat"])
-def test_a_candidate_follows_whoever_won_its_term(kind):
+def test_a_candidate_follows_the_winner_of_its_term(kind):
     """If AppendEntries RPC received from new leader: convert to follower."""
     node = member()
     node.campaign()
@@ -232,7 +232,7 @@ def test_a_candidate_follows_whoever_won_its_term(kind):
     assert len(answers) == 1
 
 
-def test_a_candidate_whose_time_out_ends_starts_a_new_election():
+def test_a_candidate_whose_timeout_ends_starts_a_new_election():
     """If election timeout elapses: start new election."""
     node = member()
     node.campaign()
@@ -253,7 +253,7 @@ def test_a_leader_begins_by_sending_everybody_an_empty_entry_of_its_term():
     assert drain(node) == [AppendEntries(2, 1, peer, 2, 1, 0, (no_op,)) for peer in (2, 3)]
 
 
-def test_a_leader_is_heard_every_heartbeat():
+def test_a_leader_sends_a_heartbeat_every_interval():
     """Repeat during idle periods to prevent election timeouts."""
     node = leader_of(heartbeat_ticks=3)
     drain(node)
@@ -273,7 +273,7 @@ def test_a_proposal_is_appended_and_applied_when_committed():
     assert group.applied[2] == group.applied[3] == group.applied[1]
 
 
-def test_a_follower_is_sent_what_follows_its_last_entry():
+def test_a_follower_is_sent_the_entries_after_its_last_one():
     """If last log index >= nextIndex for a follower: send AppendEntries starting at nextIndex."""
     node = leader_of()
     drain(node)
@@ -296,7 +296,7 @@ def test_success_moves_next_and_match():
     assert (node.raft.progress[2].match, node.raft.progress[2].next) == (1, 2)
 
 
-def test_a_follower_whose_log_differs_is_asked_further_back():
+def test_a_follower_whose_log_differs_is_probed_at_an_earlier_index():
     """If AppendEntries fails because of log inconsistency: decrement nextIndex and retry."""
     node = leader_of(terms=(1, 1, 1, 2))
     drain(node)

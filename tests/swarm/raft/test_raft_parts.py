@@ -1,4 +1,4 @@
-"""The parts of Raft that are mathematics: quorums, progress, the log, against naive models."""
+"""Quorums, progress tracking and the log, tested against naive models."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_a_majority_is_more_than_half(voters, needed):
 @pytest.mark.parametrize("voters", range(1, 8))
 def test_any_two_majorities_share_a_voter(voters):
     quorums = [set(some) for some in combinations(range(voters), majority(voters))]
-    assert all(one & other for one in quorums for other in quorums)
+    assert all(quorum & other for quorum in quorums for other in quorums)
 
 
 @given(st.lists(st.integers(0, 20), min_size=1, max_size=9))
@@ -39,7 +39,7 @@ def test_the_committed_index_is_the_largest_that_a_majority_holds(matches):
 
 
 @given(st.integers(1, 9), st.data())
-def test_an_election_is_decided_as_soon_as_the_missing_answers_cannot_change_it(voters, data):
+def test_an_election_is_decided_as_soon_as_the_missing_responses_cannot_change_it(voters, data):
     granted = data.draw(st.integers(0, voters))
     refused = data.draw(st.integers(0, voters - granted))
     missing = voters - granted - refused
@@ -55,7 +55,7 @@ def test_an_election_is_decided_as_soon_as_the_missing_answers_cannot_change_it(
 # ── progress ─────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_probe_waits_for_an_answer_before_the_next():
+def test_a_probe_waits_for_a_response_before_the_next():
     progress = Progress(5, window=9)
     assert not progress.paused
     progress.on_sent(2)
@@ -165,7 +165,7 @@ def test_merging_equals_the_naive_rule_of_figure_2(own_terms, sent_terms, cut):
 @given(rising_terms, st.integers(-3, 15), st.integers(0, 6))
 def test_the_hint_is_the_largest_index_up_to_a_term(terms, index, term):
     fitting = [at for at, own in enumerate(terms, 1) if at <= index and own <= term]
-    assert Log(log_of(terms)).last_up_to_term(index, term) == max(fitting, default=0)
+    assert Log(log_of(terms)).find_last_index_up_to_term(index, term) == max(fitting, default=0)
 
 
 @given(rising_terms, st.integers(0, 13), st.integers(0, 6))
@@ -191,7 +191,7 @@ def test_terms_are_known_from_zero_to_the_end():
 @pytest.mark.parametrize(
     "entries", [[Entry(1, 2, b"")], [Entry(2, 1, b""), Entry(1, 2, b"")], [Entry(1, 1, b"")] * 2]
 )
-def test_entries_that_are_no_log_are_refused(entries):
+def test_inconsistent_entries_are_refused(entries):
     with pytest.raises(StorageCorrupt):
         Log(entries)
 

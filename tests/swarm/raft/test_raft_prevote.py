@@ -1,4 +1,4 @@
-"""Pre-vote: asking before standing, so that who can't win disturbs nobody (THESIS 9.6)."""
+"""Pre-vote keeps a member that can't win an election from disrupting the group (THESIS 9.6)."""
 
 from __future__ import annotations
 
@@ -24,27 +24,27 @@ def asking(**how):
     return node
 
 
-def test_it_is_off_unless_asked_for():
+def test_pre_vote_is_off_by_default():
     node = member()
     node.campaign()
     assert node.raft.role is Role.CANDIDATE
 
 
-def test_asking_changes_neither_term_nor_vote_and_asks_for_the_next_term():
+def test_a_pre_vote_changes_neither_term_nor_vote_and_asks_for_the_next_term():
     node = asking()
     assert drain(node) == [PreVote(5, 1, 2, 2, 4), PreVote(5, 1, 3, 2, 4)]
     raft = node.raft
     assert (raft.role, raft.term, raft.vote, raft.leader) == (Role.PRECANDIDATE, 4, 2, 0)
 
 
-def test_a_question_promises_nothing_and_waits_for_no_disk():
+def test_a_pre_vote_request_promises_nothing_and_waits_for_no_disk():
     node = asking()
     (batch,) = [node.ready()]
     assert [out.durable_first for out in batch.messages] == [False, False]
     assert batch.hard_state is None
 
 
-def test_standing_forgets_the_leader():
+def test_campaigning_forgets_the_leader():
     node = member(pre_vote=True)
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(10):
@@ -60,13 +60,13 @@ def test_a_majority_of_grants_leads_to_a_candidacy_in_the_next_term():
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.CANDIDATE, 5, 1)
 
 
-def test_a_majority_of_refusals_ends_the_question():
+def test_a_majority_of_refusals_ends_the_pre_vote():
     node = asking()
     say(node, PreVoteReply(4, 2, 1, False), PreVoteReply(4, 3, 1, False))
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.FOLLOWER, 4, 2)
 
 
-def test_a_refusal_with_a_larger_term_makes_the_asker_follow():
+def test_a_refusal_with_a_larger_term_makes_the_pre_candidate_follow():
     node = asking()
     say(node, PreVoteReply(9, 2, 1, False))
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.FOLLOWER, 9, 0)
@@ -95,13 +95,13 @@ def test_votes_and_pre_votes_are_not_counted_for_each_other():
 
 
 @pytest.mark.parametrize("message", [LeaderHeartbeat(4, 3, 1, 0), AppendEntries(4, 3, 1, 2, 4, 0)])
-def test_an_asker_that_hears_a_leader_of_its_term_follows(message):
+def test_a_pre_candidate_that_hears_a_leader_of_its_term_follows(message):
     node = asking()
     say(node, message)
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 3)
 
 
-def test_a_single_member_asks_itself():
+def test_a_single_member_wins_its_own_pre_vote():
     node = member(members=(1,), pre_vote=True)
     node.campaign()
     assert node.raft.role is Role.LEADER
@@ -134,7 +134,7 @@ def test_in_the_term_asked_for_a_given_vote_binds(vote, granted):
     assert say(node, PreVote(5, 3, 1, 0, 0)) == [PreVoteReply(5, 1, 3, granted)]
 
 
-def test_a_smaller_term_is_refused_aloud_so_that_the_asker_learns_of_the_larger():
+def test_a_pre_vote_of_a_smaller_term_gets_an_explicit_refusal_with_the_larger_term():
     node = member(term=9)
     assert say(node, PreVote(5, 3, 1, 7, 4)) == [PreVoteReply(9, 1, 3, False)]
 
@@ -149,7 +149,7 @@ def test_granting_a_pre_vote_does_not_reset_the_timer():
 
 @pytest.mark.parametrize("check_quorum", [True, False])
 @pytest.mark.parametrize(("silence", "granted"), [(0, False), (9, False), (10, True)])
-def test_who_hears_a_leader_refuses(check_quorum, silence, granted):
+def test_a_member_with_a_live_leader_refuses_a_pre_vote(check_quorum, silence, granted):
     node = member(offset=9, check_quorum=check_quorum)
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(silence):
@@ -159,7 +159,7 @@ def test_who_hears_a_leader_refuses(check_quorum, silence, granted):
 
 
 @pytest.mark.parametrize("check_quorum", [True, False])
-def test_a_leader_refuses(check_quorum):
+def test_a_leader_refuses_a_pre_vote(check_quorum):
     group = Group.of(3, check_quorum=check_quorum)
     group.elect(1)
     assert say(group[1], PreVote(2, 3, 1, 9, 1)) == [PreVoteReply(1, 1, 3, False)]
@@ -184,7 +184,7 @@ def test_a_member_cut_off_for_long_comes_back_without_an_election(check_quorum):
     assert group[3].raft.applied == 2
 
 
-def test_members_of_unequal_terms_still_elect_somebody():
+def test_members_of_unequal_terms_still_elect_a_leader():
     """Member 1 has the longest log and an old term: it wins only after learning the larger."""
     group = Group(
         [
@@ -200,6 +200,6 @@ def test_members_of_unequal_terms_still_elect_somebody():
 
 
 @pytest.mark.parametrize("message", [LeaderHeartbeat(2, 2, 1, 0), AppendEntries(2, 2, 1, 0, 0, 0)])
-def test_an_old_leader_is_told_the_larger_term_also_without_check_quorum(message):
+def test_an_old_leader_learns_the_larger_term_also_without_check_quorum(message):
     node = member(term=6, check_quorum=False, pre_vote=True)
     assert say(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]

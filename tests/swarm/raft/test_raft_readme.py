@@ -63,7 +63,7 @@ def test_every_function_in_the_table_is_in_the_code(name):
 
 
 @pytest.mark.parametrize("name", ["leader.nothing", "Raft.nothing", "Nobody.member", "nothing"])
-def test_a_name_that_is_nowhere_is_noticed(name):
+def test_an_unknown_name_is_detected(name):
     assert not knows(name)
 
 
@@ -94,7 +94,7 @@ def test_every_conversation_is_listed_once():
 @pytest.mark.parametrize(
     "path", sorted((TESTS / "golden").glob("*.txt")), ids=lambda path: path.stem
 )
-def test_every_conversation_opens_with_sentences_to_read_out(path):
+def test_every_conversation_opens_with_a_description(path):
     opening = []
     for line in path.read_text().splitlines():
         if not line.startswith("# "):

@@ -51,7 +51,7 @@ def new_leader(**settings) -> RawNode:
     return node
 
 
-def test_a_leader_asks_a_majority_before_it_answers():
+def test_a_leader_asks_a_majority_before_it_responds():
     node = led()[1]
     assert node.read_index(7)
     (batch,) = settle(node)
@@ -71,7 +71,7 @@ def test_reads_asked_together_share_a_round():
     assert [state.request for state in results(node)] == [1, 2, 3]
 
 
-def test_an_answer_to_an_earlier_round_does_not_count_for_a_later_read():
+def test_a_response_to_an_earlier_round_does_not_count_for_a_later_read():
     node = led(5)[1]
     node.read_index(1)
     drain(node)
@@ -86,7 +86,7 @@ def test_an_answer_to_an_earlier_round_does_not_count_for_a_later_read():
     assert results(node) == [ReadState(2, 1)]
 
 
-def test_one_members_answers_count_once():
+def test_one_members_responses_count_once():
     node = led(5)[1]
     node.read_index(1)
     drain(node)
@@ -96,7 +96,7 @@ def test_one_members_answers_count_once():
 
 
 @pytest.mark.parametrize("number", [0, 2, 99, -1])
-def test_an_answer_to_a_round_that_was_not_asked_counts_for_nothing(number):
+def test_a_response_to_a_round_that_was_not_asked_counts_for_nothing(number):
     node = led()[1]
     node.read_index(1)
     drain(node)
@@ -104,7 +104,7 @@ def test_an_answer_to_a_round_that_was_not_asked_counts_for_nothing(number):
     assert results(node) == []
 
 
-def test_a_new_leader_answers_only_after_committing_an_entry_of_its_own():
+def test_a_new_leader_responds_only_after_committing_an_entry_of_its_own():
     node = new_leader()
     node.read_index(1)
     assert not [m for m in drain(node) if isinstance(m, ReadProbe)]
@@ -114,7 +114,7 @@ def test_a_new_leader_answers_only_after_committing_an_entry_of_its_own():
     assert results(node) == [ReadState(1, 3)]
 
 
-def test_a_single_member_answers_at_once():
+def test_a_single_member_responds_at_once():
     group = led(1)
     group[1].read_index(1)
     assert results(group[1]) == [ReadState(1, 1)]
@@ -149,7 +149,7 @@ def test_a_deposed_leader_reports_that_its_reads_failed():
     assert results(node) == [ReadState(1, None), ReadState(2, None)]
 
 
-def test_a_deposed_leader_cut_off_answers_nothing_old():
+def test_an_isolated_deposed_leader_serves_no_stale_read():
     group = led()
     group.isolate(1)
     group.tick_all(40)
@@ -181,7 +181,7 @@ def test_a_member_without_a_leader_refuses():
     assert not member().read_index(1)
 
 
-def test_who_does_not_lead_says_so():
+def test_a_non_leader_refuses_a_forwarded_read():
     node = led()[2]
     assert say(node, ReadRequest(1, 3, 2, 4)) == [ReadReply(1, 2, 3, 4, 0)]
     asker = led()[3]
@@ -276,7 +276,7 @@ def test_a_lease_lasts_as_long_as_the_drift_allows(drift, good_for):
     assert held == good_for + 1
 
 
-def test_ticks_that_never_came_age_the_lease():
+def test_missed_ticks_age_the_lease():
     node = leased()[1]
     node.report_missed_ticks(7)
     assert node.has_lease

@@ -1,4 +1,4 @@
-"""Client sessions: every command takes effect exactly once, or its client is told (THESIS 6.3)."""
+"""Client sessions: a command takes effect once, or its client gets an error (THESIS 6.3)."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def test_a_closed_session_is_gone():
     assert machine.add(1, 1)[0] is Verdict.EXPIRED
 
 
-def test_a_stamp_of_the_past_does_not_turn_time_back():
+def test_an_old_timestamp_does_not_turn_time_back():
     machine = opened(1)
     machine.open(2, 90)
     machine.open(3, 10)
@@ -120,7 +120,7 @@ def play(machine: Counter, entries, first: int = 1) -> list[object]:
 
 
 @given(actions, st.data())
-def test_a_member_that_loads_a_snapshot_answers_as_if_it_had_applied_everything(entries, data):
+def test_a_member_that_loads_a_snapshot_responds_as_if_it_had_applied_everything(entries, data):
     cut = data.draw(st.integers(0, len(entries)))
     whole = Counter()
     expected = play(whole, entries)

@@ -52,7 +52,7 @@ def test_a_compacted_log_still_knows_the_term_where_it_begins():
     assert (log.last_index, log.last_term, log.entries()) == (4, 2, ())
 
 
-def test_only_what_is_applied_can_be_compacted():
+def test_only_applied_entries_can_be_compacted():
     log = Log(log_of((1, 1, 1)), committed=3, applied=1)
     with pytest.raises(AssertionError):
         log.compact(2)
@@ -62,7 +62,7 @@ rising = st.lists(st.integers(1, 4), min_size=1, max_size=10).map(sorted)
 
 
 @given(rising, st.data())
-def test_a_compacted_log_answers_like_the_whole_one(terms, data):
+def test_a_compacted_log_behaves_like_the_full_one(terms, data):
     floor = data.draw(st.integers(0, len(terms)))
     whole = Log(log_of(terms), committed=len(terms), applied=len(terms))
     cut = Log(log_of(terms), committed=len(terms), applied=len(terms))
@@ -73,8 +73,8 @@ def test_a_compacted_log_answers_like_the_whole_one(terms, data):
         assert cut.batch(first, 7) == whole.batch(first, 7)
         assert cut.entries(first) == whole.entries(first)
     for term in range(5):
-        found = whole.last_up_to_term(len(terms), term)
-        assert cut.last_up_to_term(len(terms), term) == max(found, floor)
+        found = whole.find_last_index_up_to_term(len(terms), term)
+        assert cut.find_last_index_up_to_term(len(terms), term) == max(found, floor)
     more = [Entry(5, len(terms) + 1, b"x"), Entry(5, len(terms) + 2, b"y")]
     whole.merge(more)
     cut.merge(more)
@@ -161,7 +161,7 @@ def test_a_log_that_agrees_with_the_snapshot_keeps_its_end():
 
 
 @pytest.mark.parametrize("index", [1, 2, 3])
-def test_an_old_snapshot_changes_nothing_and_is_told_what_is_committed(index):
+def test_an_old_snapshot_changes_nothing_and_gets_the_commit_index_in_response(index):
     node = member(terms=(1, 1, 2, 2), term=3, commit=3)
     drain(node)
     assert say(node, install(index, 1)) == [AppendEntriesReply(3, 1, 2, 3)]
@@ -170,7 +170,7 @@ def test_an_old_snapshot_changes_nothing_and_is_told_what_is_committed(index):
 
 
 @pytest.mark.parametrize("snapshot", [snap(5, 4), snap(5, 0), Snapshot(5, 2, Membership(), b"")])
-def test_a_snapshot_that_no_leader_makes_is_dropped(snapshot):
+def test_an_invalid_snapshot_is_dropped(snapshot):
     node = member(terms=(1,), term=3)
     assert say(node, InstallSnapshot(3, 2, 1, snapshot)) == []
     assert (node.raft.ignored, node.raft.last_index) == (1, 1)
@@ -200,7 +200,7 @@ def test_a_member_with_a_snapshot_to_load_does_not_campaign():
     assert node.raft.role is Role.CANDIDATE
 
 
-def test_appends_go_on_from_a_snapshot():
+def test_appends_continue_from_a_snapshot():
     node = member(term=3)
     say(node, install(5, 2))
     append = AppendEntries(3, 2, 1, 5, 2, 6, (Entry(3, 6, b"x"), Entry(3, 7, b"y")))
@@ -267,7 +267,7 @@ def compacted(keep: int = 0) -> Group:
     return group
 
 
-def test_a_follower_that_lacks_what_is_compacted_gets_the_snapshot_and_then_appends():
+def test_a_follower_that_is_missing_compacted_entries_gets_the_snapshot_and_then_appends():
     group = compacted()
     group.heal()
     group.tick(1, 2)
@@ -279,7 +279,7 @@ def test_a_follower_that_lacks_what_is_compacted_gets_the_snapshot_and_then_appe
     assert [entry.data for entry in group.applied[3]][-1] == b"more"
 
 
-def test_entries_kept_behind_the_snapshot_spare_it():
+def test_retained_entries_make_a_snapshot_unnecessary():
     group = compacted(keep=6)
     group.heal()
     group.tick(1, 2)
@@ -287,7 +287,7 @@ def test_entries_kept_behind_the_snapshot_spare_it():
     assert not [m for m in group.seen if isinstance(m, InstallSnapshot)]
 
 
-def test_nothing_is_sent_while_a_snapshot_is_under_way():
+def test_nothing_is_sent_while_a_snapshot_is_in_flight():
     group = compacted()
     group.heal()
     group.cut = {(1, 3)}
@@ -374,7 +374,7 @@ def test_a_snapshot_overtaken_by_compaction_is_followed_by_a_newer_one():
     assert newest.snapshot.index == 8
 
 
-def test_who_was_never_heard_gets_no_snapshot():
+def test_a_member_that_never_responded_gets_no_snapshot():
     group = compacted()
     group[2].campaign()
     group.cut = {(1, 3), (3, 1), (2, 3), (3, 2)}
@@ -406,7 +406,7 @@ def test_a_snapshot_names_index_term_and_members():
     assert group[2].make_snapshot(b"s") == Snapshot(2, 1, TRIO, b"s")
 
 
-def test_nothing_applied_is_no_snapshot():
+def test_a_snapshot_needs_applied_entries():
     with pytest.raises(AssertionError):
         member().make_snapshot(b"")
 
@@ -447,14 +447,14 @@ def limited() -> Group:
     return group
 
 
-def test_a_leader_without_a_quorum_takes_only_so_much():
+def test_a_leader_without_a_quorum_limits_uncommitted_proposals():
     group = limited()
     group.isolate(1)
     assert [group[1].propose(b"12345") for _ in range(3)] == [2, 3, None]
     assert group[1].propose(b"1") is None
 
 
-def test_what_is_applied_makes_room():
+def test_applied_entries_free_capacity_for_proposals():
     group = limited()
     for _ in range(8):
         group.propose(1, b"1234567890")
@@ -468,7 +468,7 @@ def test_a_large_proposal_is_taken_when_it_is_alone():
     assert group[1].propose(b"x") is None
 
 
-def test_a_new_leader_counts_what_it_has_taken_over():
+def test_a_new_leader_counts_inherited_entries_toward_the_limit():
     node = member(terms=(1, 1, 1), max_uncommitted_bytes=9)
     node.campaign()
     drain(node)

@@ -1,4 +1,4 @@
-"""Whatever a network and disks may do, the invariants hold; when they calm down, so does Raft."""
+"""Raft is safe under any network and disk faults, and converges once they end."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ def test_no_order_of_events_breaks_safety(size, check_quorum, events):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40))
-def test_a_stirred_group_is_safe_and_agrees_once_left_alone(seed):
+def test_a_group_with_random_faults_is_safe_and_converges_afterwards(seed):
     soup = stir(seed)
     soup.calm(rounds=120)
     soup.check_agreement()
 
 
-def test_stirring_elects_commits_and_crashes_enough_to_mean_something():
+def test_random_faults_cause_enough_elections_commits_and_crashes_to_be_meaningful():
     """The soup is not thin: leaders change, entries commit and conflict, members come back."""
     soups = [stir(seed) for seed in range(20)]
     assert sum(len(soup.observer.leaders) for soup in soups) > 100
@@ -47,7 +47,7 @@ def test_stirring_elects_commits_and_crashes_enough_to_mean_something():
 @pytest.mark.soak
 @settings(max_examples=3000, phases=(Phase.generate,))
 @given(seed=st.integers(0, 2**32))
-def test_thousands_of_stirred_groups_are_safe_and_agree(seed):
+def test_thousands_of_groups_with_random_faults_are_safe_and_converge(seed):
     soup = stir(seed)
     soup.calm(rounds=250)
     soup.check_agreement()

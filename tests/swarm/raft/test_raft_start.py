@@ -1,4 +1,4 @@
-"""A member from its first moment: what it knows, what it shows, and what must never be."""
+"""A member's initial state, its first batches, and the detection of invalid states."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def expected(values: dict[str, object]) -> dict[str, object]:
     return {name: (type(value), value) for name, value in values.items()}
 
 
-def test_a_new_member_knows_nothing_and_has_nothing_to_do():
+def test_a_new_member_has_an_empty_state_and_no_work():
     node = RawNode(RaftConfig(1, (3, 1, 2)), FixedEntropy(4))
     assert node.has_ready() is False
     held = slots(node.raft)
@@ -50,10 +50,10 @@ def test_a_new_member_knows_nothing_and_has_nothing_to_do():
             "election_elapsed": 0,
             "election_timeout": 14,
             "voter_peers": (2, 3),
-            "rare_output_due": False,
+            "needs_slow_path": False,
             "sent_timeout_now": False,
             "heartbeat_elapsed": 0,
-            "holds_reads": False,
+            "has_confirmed_reads": False,
             "id": 1,
             "ignored": 0,
             "is_voter": True,
@@ -68,7 +68,7 @@ def test_a_new_member_knows_nothing_and_has_nothing_to_do():
             "pending_snapshot": None,
             "progress": {},
             "quorum_checked": 0,
-            "reads_busy": False,
+            "reads_active": False,
             "role": Role.FOLLOWER,
             "snapshot": None,
             "term": 0,
@@ -81,7 +81,7 @@ def test_a_new_member_knows_nothing_and_has_nothing_to_do():
             "votes": {},
             "voting": (),
             "outgoing_voting": (),
-            "watches_entries": False,
+            "inspects_entries": False,
         }
     )
 
@@ -97,19 +97,19 @@ def test_a_new_member_has_no_reads():
             "missed_ticks": 0,
             "lease_from": NO_LEASE,
             "number": 0,
-            "void_up_to": 0,
+            "last_revoked_round": 0,
             "waiting": [],
         }
     )
 
 
-def test_a_new_leader_believes_nothing_of_its_followers():
+def test_a_new_leader_assumes_no_progress_of_its_followers():
     held = slots(Progress(5, window=9))
     del held["inflight"]
     assert held == expected(
         {
             "caught_up": False,
-            "heard": NEVER,
+            "last_contact": NEVER,
             "match": 0,
             "next": 5,
             "paused": False,
@@ -129,8 +129,8 @@ def test_a_new_leader_believes_nothing_of_its_followers():
     ("settings", "watches"),
     [({}, False), ({"max_uncommitted_bytes": 1}, True), ({"dynamic": True}, True)],
 )
-def test_entries_to_apply_are_looked_at_where_that_matters(settings, watches):
-    assert member(**settings).raft.watches_entries is watches
+def test_entries_to_apply_are_inspected_only_when_necessary(settings, watches):
+    assert member(**settings).raft.inspects_entries is watches
 
 
 def test_ticks_are_counted_from_each_change_of_role():
@@ -142,7 +142,7 @@ def test_ticks_are_counted_from_each_change_of_role():
     assert node.raft.ticks == 0
 
 
-def test_the_first_batch_of_a_new_member_tells_only_what_is_new():
+def test_the_first_batch_of_a_new_member_has_only_changes():
     node = RawNode(RaftConfig(1, (1, 2, 3)), FixedEntropy(), hard_state=HardState(2, 0, 0))
     node.step(RequestVote(2, 3, 1, 0, 0))
     (batch,) = settle(node)
@@ -150,7 +150,7 @@ def test_the_first_batch_of_a_new_member_tells_only_what_is_new():
     assert batch.hard_state == HardState(2, 3, 0)
 
 
-def test_each_kind_of_work_is_work_by_itself():
+def test_each_kind_of_work_alone_makes_a_batch_ready():
     node = member(terms=(1,))
     drain(node)
     assert node.has_ready() is False
@@ -162,7 +162,7 @@ def test_each_kind_of_work_is_work_by_itself():
     assert node.has_ready() is True
 
 
-def test_has_ready_is_yes_or_no():
+def test_has_ready_returns_a_bool():
     node = member(members=(1,))
     node.campaign()
     assert node.has_ready() is True
@@ -201,7 +201,7 @@ def test_changes_that_the_snapshot_has_are_not_made_again():
     assert (node.raft.log.compacted_index, node.raft.applied) == (2, 4)
 
 
-def test_changes_after_the_snapshot_that_were_applied_are_in_force():
+def test_changes_after_the_snapshot_that_were_applied_are_in_effect():
     snapshot = Snapshot(2, 1, Membership((1, 2, 3)), b"")
     entries = (Entry(1, 2, b"x"), config(1, 3, add_voter(4)), Entry(1, 4, b"y"))
     assert restarted(entries, 4, 4, snapshot).raft.membership == Membership((1, 2, 3, 4))
@@ -280,12 +280,12 @@ BROKEN = [
 
 
 @pytest.mark.parametrize("make", [make for _, make in BROKEN], ids=[name for name, _ in BROKEN])
-def test_a_state_that_must_never_be_is_noticed(make):
+def test_an_invalid_state_is_detected(make):
     with pytest.raises(AssertionError):
         make().check_invariants()
 
 
-def test_a_log_without_the_snapshot_that_stands_for_its_beginning_is_noticed():
+def test_a_compacted_log_without_its_snapshot_is_detected():
     node = member(terms=(1, 1), commit=2)
     settle(node)
     node.check_invariants()
@@ -298,7 +298,7 @@ def test_a_leader_may_lack_a_vote_while_it_leaves():
     spoil(leading(), is_voter=False, steps_down_at=1).check_invariants()
 
 
-def test_progress_that_must_never_be_is_noticed():
+def test_invalid_progress_is_detected():
     for values in (
         {"match": 5},
         {"next": 0},
@@ -318,7 +318,7 @@ def test_progress_that_must_never_be_is_noticed():
             progress.check_invariants()
 
 
-def test_a_log_that_must_never_be_is_noticed():
+def test_an_invalid_log_is_detected():
     for name, value in (
         ("last_index", 4),
         ("compacted_index", 1),
@@ -334,7 +334,7 @@ def test_a_log_that_must_never_be_is_noticed():
             log.check_invariants()
 
 
-def test_a_grant_in_the_lease_of_a_leader_is_old_news():
+def test_a_grant_during_a_leaders_lease_is_ignored():
     node = member()
     say(node, LeaderHeartbeat(1, 2, 1, 0))
     assert say(node, PreVoteReply(2, 3, 1, True)) == []

@@ -1,4 +1,4 @@
-"""Members come and go, logs are compacted, leaders hand over, disks forget: safety holds anyway."""
+"""Raft is safe under membership changes, compaction, leadership transfers and lost writes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_group_in_a_storm_is_safe_and_agrees_once_left_alone(seed):
     storm.check_agreement()
 
 
-def test_storms_change_members_compact_and_hand_over_enough_to_mean_something():
+def test_storms_change_members_compact_and_hand_over_enough_to_be_meaningful():
     storms = [rage(seed) for seed in range(30)]
     configs = [config for storm in storms for _, config in storm.observer.configs]
     assert len(configs) - len(storms) > 50

@@ -1,12 +1,11 @@
-"""Bugs planted in membership, snapshots, pre-vote, transfer and reads: storms show each of them.
+"""Random runs catch bugs planted in membership, snapshots, pre-vote, transfers and reads.
 
-The invariant named is the one that is seen first; where several faces of the same fault compete,
-all of them are named. `check_invariants` is switched off: only what members say, apply and store
-counts.
+Each mutant names the invariant that is violated first, or all candidates if that varies.
+`check_invariants` is disabled, so that only the data that members send, apply and store counts.
 
-Too rare to be met here in seconds, and held by the tests of their rules alone: the fault of 2015,
-an election by the new half of a joint configuration, a transfer that never ends, a pre-vote of a
-smaller term that is dropped, an answer to an earlier round of probes.
+Some bugs are too rare to occur here within seconds, and are covered only by unit tests: the
+membership bug of 2015, an election by the new half of a joint configuration, a transfer that never
+ends, a dropped pre-vote of a smaller term, and a response to an earlier round of probes.
 """
 
 from __future__ import annotations
@@ -49,13 +48,13 @@ def two_changes_at_once(patch):
         return propose(raft, wanted)
 
     patch.setattr(reconfigure, "propose", mutant)
-    refusal = reconfigure.refusal
+    refusal = reconfigure.get_refusal_reason
 
     def agreed(raft, wanted):
         raft.pending_change = 0
         return refusal(raft, wanted)
 
-    patch.setattr(reconfigure, "refusal", agreed)
+    patch.setattr(reconfigure, "get_refusal_reason", agreed)
 
 
 def new_half_decides_alone(patch):
@@ -74,7 +73,7 @@ def learners_are_counted(patch):
 
     def mutant(votes, config):
         everybody = members.member_ids(config)
-        return quorum._tally(votes, everybody)
+        return quorum._tally_voter_set(votes, everybody)
 
     patch.setattr(quorum, "tally", mutant)
 
@@ -138,7 +137,7 @@ def old_snapshot_is_installed(patch):
         log.persisted = min(log.persisted, snapshot.index)
         raft.adopt(snapshot.membership)
         raft.snapshot = raft.pending_snapshot = snapshot
-        raft.rare_output_due = True
+        raft.needs_slow_path = True
 
     patch.setitem(RULES[Role.FOLLOWER], InstallSnapshot, mutant)
 
@@ -200,7 +199,7 @@ def pre_votes_are_counted_as_votes(patch):
 
 def read_before_an_entry_of_the_own_term(patch):
     """L01."""
-    patch.setattr(reads, "_knows_commit", lambda raft: True)
+    patch.setattr(reads, "_has_committed_in_term", lambda raft: True)
 
 
 def read_without_asking_anybody(patch):
@@ -256,7 +255,7 @@ CASES = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "names"), CASES)
-def test_the_observer_catches(mutant, names, monkeypatch):
+def test_the_observer_catches_the_mutant(mutant, names, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
     mutant(monkeypatch)
     assert first_violation().split()[0] in names.split()
@@ -270,7 +269,7 @@ OLD_READS = [
 
 
 @pytest.mark.parametrize("mutant", OLD_READS)
-def test_old_reads_are_caught(mutant, monkeypatch):
+def test_stale_reads_are_caught(mutant, monkeypatch):
     mutant(monkeypatch)
     caught = "nothing"
     for seed in range(SEEDS):
@@ -315,7 +314,7 @@ def removed_leader_stays(patch):
 
 def snapshot_is_sent_once(patch):
     """N07."""
-    patch.setattr(leader, "_snapshot_overdue", lambda raft, progress: False)
+    patch.setattr(leader, "_maybe_expire_snapshot", lambda raft, progress: False)
     patch.setattr(leader, "report_snapshot", lambda raft, peer, arrived: None)
 
 
@@ -338,7 +337,7 @@ def first_disagreement() -> str:
 
 
 @pytest.mark.parametrize(("mutant", "names"), STUCK, ids=[m.__name__ for m, _ in STUCK])
-def test_a_quiet_time_shows(mutant, names, monkeypatch):
+def test_a_fault_free_period_exposes_the_mutant(mutant, names, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
     mutant(monkeypatch)
     assert first_disagreement().split()[0] in names.split()

@@ -1,4 +1,4 @@
-"""Handing over leadership (THESIS 3.10)."""
+"""Leadership transfer (THESIS 3.10)."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_leader_that_transfers_leadership_refuses_proposals():
     assert group[1].propose(b"x") is None
 
 
-def test_it_is_given_up_after_an_election_time_out():
+def test_a_transfer_is_abandoned_after_an_election_timeout():
     group = led()
     group.isolate(2)
     group[1].transfer_leadership(2)
@@ -112,7 +112,7 @@ def test_a_transfer_to_the_leader_itself_changes_nothing():
     assert group[1].propose(b"x") == 2
 
 
-def test_strangers_and_members_that_do_not_lead_are_refused():
+def test_transfers_to_non_members_or_from_non_leaders_are_refused():
     group = led()
     assert not group[1].transfer_leadership(9)
     assert not group[2].transfer_leadership(3)

@@ -1,4 +1,4 @@
-"""Raft's messages, logs and members in words, for golden conversations."""
+"""Formats Raft's messages, logs and members as text, for the golden tests."""
 
 from __future__ import annotations
 
@@ -62,7 +62,8 @@ def _content(entry: Entry) -> str:
     if entry.kind is EntryKind.NORMAL:
         return entry.data.decode() or "no-op"
     changes = decode_change(entry.data).changes
-    return f"[{', '.join(f'{_KINDS[one.kind]} {one.id}' for one in changes) or 'leave joint'}]"
+    summary = ", ".join(f"{_KINDS[change.kind]} {change.id}" for change in changes)
+    return f"[{summary or 'leave joint'}]"
 
 
 def describe(message: RaftMessage) -> str:

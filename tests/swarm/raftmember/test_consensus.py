@@ -1,4 +1,4 @@
-"""A member of a Raft group by itself: its membership changes, reads, office and clock."""
+"""A Raft member without a swarm: membership changes, reads, leadership and its clock."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def voters(band: Band, name: str) -> tuple[int, ...]:
     return band[name].raw.raft.membership.voters
 
 
-def test_a_group_without_a_swarm_commits_on_a_disk_in_clear():
+def test_a_group_without_a_swarm_commits_on_an_unencrypted_disk():
     band = Band()
     band.write(b"one", b"two")
     band.advance(2)
@@ -40,13 +40,13 @@ def test_a_newcomer_is_reached_by_the_address_in_its_change_and_promoted():
     band.change(add_voter(D))
     assert all(voters(band, name) == (A, B, C, D) for name in "abcd")
     actions = [fields for kind, fields in band.players["a"].trace if kind == "raft.member"]
-    assert [(one["subject"], one["action"]) for one in actions[1:]] == [
+    assert [(action["subject"], action["action"]) for action in actions[1:]] == [
         ("d", "add"),
         ("d", "promote"),
     ]
 
 
-def test_a_newcomer_may_lead_and_is_reached_by_who_restarts():
+def test_a_new_member_may_lead_and_is_reachable_by_restarted_members():
     band = Band()
     band.start("d")
     band.change(add_voter(D), "d")
@@ -61,7 +61,7 @@ def test_a_newcomer_may_lead_and_is_reached_by_who_restarts():
     assert band.players["b"].items == [b"by d"]
 
 
-def test_who_was_removed_is_told_and_stops_even_if_it_was_away():
+def test_a_removed_member_is_notified_and_stops_even_if_it_was_offline():
     band = Band()
     band.stop("c")
     band.change(remove(C))
@@ -70,11 +70,11 @@ def test_who_was_removed_is_told_and_stops_even_if_it_was_away():
     band.advance(30)
     assert band.players["c"].halted == "raft: this member was removed from its group"
     assert band["a"].raw.raft.term == band["b"].raw.raft.term
-    assert [member.name for member in band["a"].group.in_order()] == ["a", "b"]
+    assert [member.name for member in band["a"].group.list_members()] == ["a", "b"]
     assert band["a"].propose_change(add_voter(C)) is None, "an id is used once"
 
 
-def test_who_applies_its_own_removal_stops():
+def test_a_member_that_applies_its_own_removal_stops():
     band = Band()
     band.change(remove(B))
     assert band.players["b"].halted
@@ -134,7 +134,7 @@ def test_a_joint_change_exchanges_several_members():
     assert all(band.players[name].items == [b"anew"] for name in "adef")
 
 
-def test_membership_addresses_and_who_is_gone_are_part_of_a_snapshot():
+def test_a_snapshot_includes_membership_addresses_and_removed_members():
     band = Band(snapshot_interval=8, snapshot_keep=1)
     band.start("d")
     band.change(add_voter(D), "d")
@@ -159,7 +159,7 @@ def test_membership_addresses_and_who_is_gone_are_part_of_a_snapshot():
     assert band.players["e"].items[-1] == b"after"
 
 
-def test_a_stranger_at_a_members_address_is_not_heard():
+def test_a_non_member_at_a_members_address_is_ignored():
     band = Band()
     message = next(send for source, send in band.sent if source == "b")
     term = band["a"].raw.raft.term
@@ -169,7 +169,7 @@ def test_a_stranger_at_a_members_address_is_not_heard():
     assert message.target == "a:2377"
 
 
-def test_a_group_whose_membership_is_fixed_takes_no_change_and_no_stranger():
+def test_a_group_whose_membership_is_fixed_takes_no_change_and_no_non_member():
     band = Band(dynamic=False)
     assert band["a"].propose_change(add_voter(D)) is None
     band["a"].receive("d:2377", RequestVote(9, D, A, 99, 9))
@@ -188,7 +188,7 @@ def test_a_read_is_answered_when_a_majority_has_confirmed_the_leader():
 
 
 @pytest.mark.parametrize("written", [True, False])
-def test_a_member_that_stood_still_doesnt_answer_by_its_lease(written):
+def test_a_paused_member_does_not_serve_reads_from_its_lease(written):
     """Whatever comes first when it goes on."""
     band = Band(raft={"lease_reads": True})
     band.advance(45)
@@ -201,7 +201,7 @@ def test_a_member_that_stood_still_doesnt_answer_by_its_lease(written):
     now = player.tick_at + 30 * TICK
     player.out.now = Now(now, now)
     if written:
-        leader.written(Written(99))
+        leader.on_write_completed(Written(99))
         band.finish(player)
         assert not leader.raw.has_lease
     leader.read_index(2)
@@ -210,7 +210,7 @@ def test_a_member_that_stood_still_doesnt_answer_by_its_lease(written):
     assert len(player.reads) == 1
 
 
-def test_ticks_that_never_came_are_counted_once():
+def test_missed_ticks_are_counted_once():
     band = Band(raft={"lease_reads": True})
     told: list[int] = []
     consensus = band["b"]

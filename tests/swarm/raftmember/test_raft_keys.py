@@ -11,11 +11,11 @@ from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import SECOND, Now
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import Service
-from simswarm.swarm.pki.datakeys import WrongKey, decode_keys, human_key
+from simswarm.swarm.pki.datakeys import WrongKey, decode_keys, format_unlock_key
 from simswarm.swarm.pki.encryption import KeyEncrypter
 from simswarm.swarm.raft import Entry, HardState
 from simswarm.swarm.raftmember.keys import KEYS_FILE, DataKeyManager
-from simswarm.swarm.raftmember.wal import WriteAheadLog, is_segment, read
+from simswarm.swarm.raftmember.wal import WriteAheadLog, is_segment_file, read
 from simswarm.swarm.wire import codec
 from tests.swarm.manager.platter import Platter
 from tests.swarm.manager.trio import Trio, create
@@ -42,17 +42,17 @@ class Machine:
         ended = 0
         while writes is None or ended < writes:
             if self.keys.usable and self.keys.rewrite_due and not self.wal.barrier:
-                self.keys.rewriting(self.wal.rewrite(self.entries))
+                self.keys.on_log_rewrite_started(self.wal.rewrite(self.entries))
             self.platter.take(self.out.drain())
             if not self.platter.waiting:
                 break
             token = self.platter.end().token
             ended += 1
-            batch = self.wal.written(token)
+            batch = self.wal.on_write_completed(token)
             if batch is None:
-                self.keys.written(token)
+                self.keys.on_write_completed(token)
             elif batch.obsolete:
-                self.keys.rewritten(token)
+                self.keys.on_log_write_completed(token)
                 self.wal.remove(batch.obsolete)
         return ended
 
@@ -110,7 +110,7 @@ def test_mgr16_a_rotation_of_the_data_key_survives_a_crash_at_every_write(unlock
         assert current(after, unlock) != old
         reader = KeyEncrypter((current(after, unlock),), Entropy(9))
         assert read(again.platter.image(), reader).entries == ENTRIES, "all of it with the new key"
-        assert len(list(filter(is_segment, after))) == 1
+        assert len(list(filter(is_segment_file, after))) == 1
 
 
 def test_mgr16_new_records_are_encrypted_with_the_pending_key_once_it_is_durable():
@@ -238,7 +238,7 @@ def test_a_locked_manager_boots_with_its_unlock_key_alone():
     trio.crash("m2")
     with pytest.raises(WrongKey):
         trio.boot("m2")
-    host.config = replace(host.config, unlock_key=human_key(UNLOCK))
+    host.config = replace(host.config, unlock_key=format_unlock_key(UNLOCK))
     trio.boot("m2")
     trio.advance(2 * SECOND)
     assert trio.manager("m2").replica.consensus.raw.raft.commit > 0

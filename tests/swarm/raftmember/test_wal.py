@@ -1,4 +1,4 @@
-"""The write-ahead log reads back what was written, and refuses what no crash leaves."""
+"""The write-ahead log reads back its records, and refuses damage that no crash can cause."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from simswarm.swarm.raftmember.wal import (
     encode_batch,
     read,
     record_context,
-    segment_name,
+    segment_file_name,
 )
 from simswarm.swarm.wire import codec
 from tests.swarm.manager.platter import Platter
 
-FIRST, SECOND = segment_name(1), segment_name(2)
+FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 KEY = b"k" * 32
 Record = Entry | HardState
 
@@ -71,7 +71,7 @@ class Log:
 
     def end(self) -> None:
         while self.platter.waiting:
-            batch = self.wal.written(self.platter.end().token)
+            batch = self.wal.on_write_completed(self.platter.end().token)
             if batch is not None:
                 self.wal.remove(batch.obsolete)
             self.platter.take(self.out.drain())
@@ -124,7 +124,7 @@ def test_the_last_hard_state_counts():
         ((HardState(3, 0, 0),), (HardState(2, 0, 0),)),
     ],
 )
-def test_records_that_are_no_log_are_refused(batches):
+def test_inconsistent_records_are_refused(batches):
     with pytest.raises(StorageCorrupt):
         read(written(*batches).image)
 
@@ -135,7 +135,7 @@ def test_a_batch_of_any_size_reads_back(count):
     assert read(written(entries).image).entries == entries
 
 
-def test_what_is_no_batch_is_refused():
+def test_an_invalid_batch_is_refused():
     log = written((entry(1, 1),))
     log.platter.files[FIRST].append(PLAIN.encrypt(b"\x92\x63", b""))
     with pytest.raises(StorageCorrupt, match="not a batch"):
@@ -149,7 +149,7 @@ def test_a_record_of_an_unknown_kind_is_refused():
         read(log.image)
 
 
-def test_one_write_a_batch_entries_first_behind_the_segments_head():
+def test_a_batch_is_one_write_with_its_entries_first_after_the_segment_header():
     log = Log()
     (write,) = log.append(entry(1, 1), entry(1, 2), HardState(1, 2, 0), end=False)
     assert (write.file, write.mode) == (FIRST, WriteMode.REPLACE)
@@ -163,10 +163,10 @@ def test_one_write_a_batch_entries_first_behind_the_segments_head():
         HardState,
     ]
     assert clear[1] == encode_batch(payloads)
-    assert log.wal.plaintext(write) == Write(WAL, WriteMode.APPEND, payloads, write.token)
+    assert log.wal.get_plaintext_write(write) == Write(WAL, WriteMode.APPEND, payloads, write.token)
     (write,) = log.append(entry(1, 3))
     assert (write.file, write.mode, len(write.records)) == (FIRST, WriteMode.APPEND, 1)
-    assert log.wal.plaintext(write) is None, "it is not under way any more"
+    assert log.wal.get_plaintext_write(write) is None, "it is not under way any more"
 
 
 def test_an_empty_batch_writes_nothing():
@@ -175,21 +175,21 @@ def test_an_empty_batch_writes_nothing():
     assert log.wal.barrier == 0
 
 
-def test_the_barrier_is_the_newest_write_under_way():
+def test_the_barrier_is_the_newest_write_in_flight():
     log = Log()
     (first,) = log.append(entry(1, 1), end=False)
     (second,) = log.append(HardState(1, 0, 0), end=False)
     assert log.wal.barrier == second.token
-    assert log.wal.written(99) is None
-    batch = log.wal.written(first.token)
+    assert log.wal.on_write_completed(99) is None
+    batch = log.wal.on_write_completed(first.token)
     assert batch is not None
     assert batch.last == entry(1, 1)
     assert log.wal.barrier == second.token
-    log.wal.written(second.token)
+    log.wal.on_write_completed(second.token)
     assert log.wal.barrier == 0
 
 
-def test_a_torn_tail_is_replaced_by_the_whole_records():
+def test_a_torn_tail_is_replaced_by_the_complete_records():
     image = written((entry(1, 1),), (entry(1, 2),)).image
     image[FIRST] = image[FIRST][:-1]
     assert read(image).entries == (entry(1, 1),)
@@ -201,7 +201,7 @@ def test_a_torn_tail_is_replaced_by_the_whole_records():
     assert read(log.image).entries == (entry(1, 1), entry(2, 2))
 
 
-def test_a_whole_log_needs_no_repair():
+def test_an_intact_log_needs_no_repair():
     log = Log(three_segments().image)
     assert log.out.drain() == []
 
@@ -209,9 +209,9 @@ def test_a_whole_log_needs_no_repair():
 # ── segments ─────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_full_segment_is_followed_by_another_that_knows_what_was_before():
+def test_a_full_segment_is_followed_by_one_that_refers_to_it():
     log = three_segments()
-    assert list(log.image) == [segment_name(number) for number in (1, 2, 3)]
+    assert list(log.image) == [segment_file_name(number) for number in (1, 2, 3)]
     assert log.wal.segments == tuple(log.image)
     on_disk = read(log.image)
     assert on_disk.entries == (entry(1, 1), entry(1, 2), entry(1, 3))
@@ -229,10 +229,10 @@ def test_a_segment_begins_only_when_the_one_before_is_durable():
     assert log.append(entry(1, 4))[0].file == SECOND
 
 
-def test_a_log_goes_on_in_its_last_segment_after_a_boot():
+def test_a_log_continues_in_its_last_segment_after_a_boot():
     log = Log(three_segments().image, limit=1 << 20)
     (write,) = log.append(entry(1, 4))
-    assert (write.file, write.mode) == (segment_name(3), WriteMode.APPEND)
+    assert (write.file, write.mode) == (segment_file_name(3), WriteMode.APPEND)
     assert [one.index for one in read(log.image).entries] == [1, 2, 3, 4]
 
 
@@ -241,7 +241,7 @@ def test_only_the_end_of_the_last_segment_may_be_torn():
     for name in whole:
         for size in range(len(whole[name])):
             image = {**whole, name: whole[name][:size]}
-            if name != segment_name(3):
+            if name != segment_file_name(3):
                 with pytest.raises(StorageCorrupt):
                     read(image, encrypter())
                 continue
@@ -256,8 +256,10 @@ def test_only_the_end_of_the_last_segment_may_be_torn():
 @pytest.mark.parametrize("missing", [1, 2])
 def test_a_missing_segment_is_refused(missing):
     image = three_segments().image
-    del image[segment_name(missing)]
-    with pytest.raises(StorageCorrupt, match=f"{segment_name(missing)}: the segment is missing"):
+    del image[segment_file_name(missing)]
+    with pytest.raises(
+        StorageCorrupt, match=f"{segment_file_name(missing)}: the segment is missing"
+    ):
         read(image)
 
 
@@ -269,7 +271,7 @@ def test_a_snapshot_stands_for_segments_that_are_gone():
     assert on_disk.hard_state == HardState(1, 1, 2)
 
 
-def test_what_is_left_may_replace_entries_of_a_segment_that_is_gone():
+def test_remaining_segments_may_overwrite_entries_of_a_deleted_segment():
     log = written((entry(1, 1), entry(1, 2)), (entry(2, 2), entry(2, 3)), limit=1)
     image = log.image
     del image[FIRST]
@@ -285,7 +287,7 @@ def test_records_missing_at_a_segments_end_are_noticed():
 
 
 @pytest.mark.parametrize("name", ["wal/1", "wal/000000000000000x", "wal/0000000000000000", "wal/"])
-def test_a_stranger_among_the_segments_is_refused(name):
+def test_a_foreign_segment_is_refused(name):
     with pytest.raises(StorageCorrupt, match="not a segment"):
         read({name: HEADER})
 
@@ -300,7 +302,7 @@ def test_a_stranger_among_the_segments_is_refused(name):
         ({"hard_state": None}, "records are missing"),
     ],
 )
-def test_every_field_of_a_head_is_believed_only_if_it_fits(change, said):
+def test_every_field_of_a_header_is_validated(change, said):
     log = three_segments()
     records = log.platter.files[SECOND]
     head = msgspec.msgpack.decode(PLAIN.decrypt(records[0], b""), type=SegmentHeader)
@@ -310,7 +312,7 @@ def test_every_field_of_a_head_is_believed_only_if_it_fits(change, said):
         read(log.image)
 
 
-def test_a_segment_without_a_head_is_refused():
+def test_a_segment_without_a_header_is_refused():
     for image in (b"", HEADER, frame_file((PLAIN.encrypt(b"\x90", b""),))):
         with pytest.raises(StorageCorrupt, match="head"):
             read({FIRST: image})
@@ -321,17 +323,17 @@ def test_a_rewritten_log_starts_anew_and_the_old_segments_go():
     entries = read(log.image).entries
     token = log.wal.rewrite(entries)
     (write,) = log.platter.take(log.out.drain())
-    assert (write.token, write.file, write.mode) == (token, segment_name(4), WriteMode.REPLACE)
-    assert log.wal.plaintext(write) == Write(WAL, WriteMode.APPEND, (), token)
+    assert (write.token, write.file, write.mode) == (token, segment_file_name(4), WriteMode.REPLACE)
+    assert log.wal.get_plaintext_write(write) == Write(WAL, WriteMode.APPEND, (), token)
     log.append(entry(1, 4), end=False)
     assert log.platter.end() == write
     both = read(log.image)
-    assert both.obsolete == tuple(segment_name(number) for number in (1, 2, 3))
+    assert both.obsolete == tuple(segment_file_name(number) for number in (1, 2, 3))
     assert (both.entries, both.hard_state) == (entries, HardState(1, 1, 2))
-    log.wal.remove(log.wal.written(token).obsolete)
+    log.wal.remove(log.wal.on_write_completed(token).obsolete)
     log.platter.take(log.out.drain())
     log.end()
-    assert list(log.image) == [segment_name(4)]
+    assert list(log.image) == [segment_file_name(4)]
     assert read(log.image).entries == (*entries, entry(1, 4))
 
 
@@ -345,9 +347,9 @@ def test_an_encrypted_disk_contains_no_plain_text():
     assert b"MARKER" in b"".join(three_segments().image.values())
 
 
-def test_another_key_is_refused_with_the_place():
+def test_another_key_is_refused_with_the_location():
     image = three_segments(encrypter()).image
-    with pytest.raises(StorageCorrupt, match=f"{segment_name(3)}, record 1: .* another key"):
+    with pytest.raises(StorageCorrupt, match=f"{segment_file_name(3)}, record 1: .* another key"):
         read(image, encrypter(key=b"o" * 32))
     with pytest.raises(StorageCorrupt, match="there is no key"):
         read(image)
@@ -443,7 +445,7 @@ def test_a_log_that_is_crashed_or_damaged_is_a_prefix_of_itself_or_refused(data,
     assert name == max(image), "damage before the last segment is refused"
 
 
-def test_a_place_is_of_one_size_so_that_no_two_are_alike():
+def test_record_positions_have_a_fixed_size_and_are_unique():
     assert (
         len(
             {

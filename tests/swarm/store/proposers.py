@@ -1,4 +1,4 @@
-"""Fake proposers: at once, when told, or never."""
+"""Fake proposers that commit at once, on request, or never."""
 
 from __future__ import annotations
 

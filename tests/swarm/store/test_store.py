@@ -1,4 +1,4 @@
-"""A store runs writes one at a time on committed state, and tells everybody once."""
+"""A store runs writes one at a time on committed state, and notifies each watcher once."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def test_writes_wait_for_the_one_in_flight_and_see_what_it_did():
     assert len(manual.proposed) == 1
 
 
-def test_mgr18_a_write_that_raises_is_dropped_whole():
+def test_mgr18_a_write_that_raises_is_dropped_entirely():
     manual = Manual()
 
     def half(tx):
@@ -116,7 +116,7 @@ def test_mgr18_a_write_that_raises_is_dropped_whole():
     assert manual.proposed == []
 
 
-def test_a_write_without_an_owner_is_told_to_nobody():
+def test_a_write_without_an_owner_notifies_nobody():
     manual = Manual(immediate=True)
     manual.store.update(creating(service("a")))
     assert len(manual.store.find(Service)) == 1
@@ -145,7 +145,7 @@ def test_losing_leadership_refuses_all_and_a_late_commit_is_applied():
     assert len(first.outcomes) == 1
 
 
-def test_what_an_owner_queues_when_refused_is_not_refused_in_the_same_breath():
+def test_a_write_queued_in_a_refusal_callback_is_not_refused_with_the_same_batch():
     manual = Manual()
     again = creating(service("b"))
 
@@ -173,7 +173,7 @@ def test_a_proposal_that_cannot_start_is_dropped_and_the_next_runs():
     assert [s.id for s in manual.store.find(Service)] == ["b"]
 
 
-def test_watchers_are_told_in_order_of_adding_before_the_owner():
+def test_watchers_are_notified_in_order_of_adding_before_the_owner():
     manual = Manual()
     order: list[str] = []
 
@@ -198,7 +198,7 @@ def test_watchers_are_told_in_order_of_adding_before_the_owner():
     assert order[3:] == ["second"]
 
 
-def test_a_write_queued_by_a_watcher_runs_when_all_watchers_were_told():
+def test_a_write_queued_by_a_watcher_runs_when_all_watchers_were_notified():
     manual = Manual()
     order: list[str] = []
 
@@ -233,7 +233,7 @@ def test_watchers_get_created_updated_and_deleted_with_the_old_object():
     assert [index for index, _ in told.changes] == [11, 12, 13]
 
 
-def test_an_empty_entry_moves_the_index_and_tells_nobody():
+def test_an_empty_entry_moves_the_index_and_notifies_nobody():
     manual = Manual()
     told = Told()
     manual.store.watch(told)
@@ -255,7 +255,7 @@ def test_mgr20_metadata_is_the_commit_index_at_the_start_and_the_leaders_clock()
     assert a.meta == Meta(11, 1000, 2000)
 
 
-def test_mgr19_an_update_of_what_has_changed_since_is_refused():
+def test_mgr19_an_update_with_a_stale_version_is_refused():
     manual = Manual(immediate=True)
     run(manual, creating(service("a")))
     stale = manual.store.get(Service, "a")
@@ -351,7 +351,7 @@ def test_a_capture_stays_as_it_was():
     assert manual.store.capture()[0] == 13
 
 
-def test_mgr20_a_restored_state_replaces_the_tables_and_watchers_hear_what_differs():
+def test_mgr20_a_restored_state_replaces_the_tables_and_watchers_get_the_differences():
     kept, changed, gone, new = (service(name) for name in "abcd")
     store = Manual().store
     store.apply([Put(kept), Put(changed), Put(gone)], 1)

@@ -1,8 +1,8 @@
 """Random transactions against a store and a naive model of it.
 
-The model is a dict of objects a kind and lists of what happened; every transaction runs on both,
-and after each commit everything that can be asked must have the same answer. A second store
-applies the same log, as a follower does.
+The model has one dict of objects per kind, and lists of past changes. Every transaction runs on
+both, and after each commit every query must have the same result. A second store applies the same
+log, as a follower does.
 """
 
 from __future__ import annotations
@@ -214,7 +214,7 @@ def expected_changes(before: Model, after: Model, log: list) -> list:
 @pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(transactions, min_size=1, max_size=12), st.lists(selectors, max_size=6))
-def test_a_store_is_what_the_naive_model_says(script, questions):
+def test_a_store_agrees_with_the_naive_model(script, questions):
     manual, follower, model = Manual(), Manual(leads=False), Model()
     collector = Collector()
     manual.store.watch(collector)

@@ -9,10 +9,10 @@ import pytest
 from simswarm.swarm.base.effects import Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import HOUR, SECOND
-from simswarm.swarm.pki.certificates import Subject, create_root, issue, new_request, new_serial
+from simswarm.swarm.pki.certificates import Subject, create_csr, create_root, issue, new_serial
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.pki.verify import identify
-from simswarm.swarm.wire.access import ACCESS, Access, may_send
+from simswarm.swarm.wire.access import ACCESS, Access, is_authorized_sender
 from simswarm.swarm.wire.codec import Message
 
 NOW = 1_767_225_600 * SECOND
@@ -39,14 +39,14 @@ def shown(role: str, state: str) -> Identity:
     root = FOREIGN if state == "foreign root" else ROOT
     cluster = "swarm2" if state == "foreign swarm" else "swarm1"
     made = NOW - 2160 * HOUR - HOUR if state == "expired" else NOW
-    request = new_request(new_private_key(CHANCE))
+    request = create_csr(new_private_key(CHANCE))
     chain = issue(root, request, Subject("x1", role, cluster), made, new_serial(CHANCE))
     return identify("x", chain, ROOT.certificate, NOW)
 
 
 @pytest.mark.parametrize("state", ["valid", "expired", "foreign root", "foreign swarm"])
 @pytest.mark.parametrize("role", ["manager", "worker", "nobody"])
-def test_mgr23_the_whole_table(role, state):
+def test_mgr23_access_matches_the_table_for_every_message_and_role(role, state):
     """Names are told apart here by hand, not by the table that is tested."""
     identity = shown(role, state)
     believed = state == "valid" and role != "nobody"
@@ -60,7 +60,7 @@ def test_mgr23_the_whole_table(role, state):
             expected = believed
         else:
             expected = believed and role == "manager"
-        assert may_send(identity, kind, "swarm1") is expected, name
+        assert is_authorized_sender(identity, kind, "swarm1") is expected, name
 
 
 def test_requests_and_results_are_never_sent():
@@ -69,9 +69,9 @@ def test_requests_and_results_are_never_sent():
     assert not calls & (OPEN_TO_ALL | OF_AGENTS)
 
 
-def test_who_has_no_swarm_yet_knows_managers_by_the_root_alone():
+def test_a_joining_node_identifies_managers_by_the_root_certificate_alone():
     identity = shown("manager", "foreign swarm")
     kinds = {kind.__name__: kind for kind in get_args(Message)}
-    assert may_send(identity, kinds["CertificateIssued"], "")
-    assert not may_send(identity, kinds["CertificateIssued"], "swarm1")
-    assert not may_send(shown("worker", "valid"), kinds["CertificateIssued"], "")
+    assert is_authorized_sender(identity, kinds["CertificateIssued"], "")
+    assert not is_authorized_sender(identity, kinds["CertificateIssued"], "swarm1")
+    assert not is_authorized_sender(shown("worker", "valid"), kinds["CertificateIssued"], "")

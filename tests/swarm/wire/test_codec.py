@@ -1,4 +1,4 @@
-"""Every message, log record and proposal survives its encoding; nothing foreign gets in."""
+"""Every message, log record and proposal round-trips through the codec; invalid data is refused."""
 
 from __future__ import annotations
 
@@ -73,12 +73,12 @@ def test_proposals_and_log_records_come_back(data):
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Value) else "",
 )
-def test_frames_keep_their_bytes_for_ever(message, frame):
+def test_frames_keep_their_pinned_encoding(message, frame):
     """Golden: nodes of different versions must understand each other."""
     assert codec.encode(message).hex() == frame
 
 
-def test_records_keep_their_bytes_for_ever():
+def test_records_keep_their_pinned_encoding():
     assert codec.encode_record(Entry(1, 2, b"x")).hex() == "95140102c4017800"
     assert codec.encode_record(HardState(1, 2, 3)).hex() == "9415010203"
     remove = Proposal(1, "a.b", (Remove("Task", "t"),))
@@ -91,7 +91,7 @@ class HeartbeatOfTheFuture(Value, frozen=True, tag=82):
     mood: str = "fine"
 
 
-def test_fields_that_a_newer_version_appended_are_passed_over():
+def test_fields_that_a_newer_version_appended_are_skipped():
     frame = codec.encode(HeartbeatOfTheFuture("n", "s"))
     assert codec.decode(frame) == Heartbeat("n", "s")
 
@@ -121,7 +121,7 @@ class UnknownMessage(Value, frozen=True, tag=9999):
         codec.encode(a_service_on(Port(80, 80, mode=None))),  # type: ignore[arg-type]
     ],
 )
-def test_what_is_no_message_is_refused(frame):
+def test_an_invalid_message_is_refused(frame):
     with pytest.raises(RemoteProtocolError):
         codec.decode(frame)
 

@@ -23,7 +23,7 @@ def figures(name="c", **changes):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [case.name for case in CASES])
-def test_every_case_runs_in_small(name):
+def test_every_case_runs_at_a_small_size(name):
     case = find(name).tiny()
     found = measure(case)
     assert found.digest.startswith("sha256:")
@@ -37,7 +37,7 @@ def test_every_case_runs_in_small(name):
 
 
 @pytest.mark.slow
-def test_invariants_change_nothing_in_what_is_measured():
+def test_invariants_do_not_change_the_measured_run():
     assert measure(find("writes-25").tiny()).digest == measure(find("writes-25-bare").tiny()).digest
 
 
@@ -69,7 +69,7 @@ def test_rounds_take_turns_and_must_agree(monkeypatch):
     assert asked == ["idle-5", "idle-25", "idle-5", "idle-25"]
 
 
-def test_a_case_is_judged_by_its_median():
+def test_a_case_is_evaluated_by_its_median():
     case = Case("c", "a case", 100, target=50)
     rows = [figures(cpu=cpu) for cpu in (2.0, 90.0, 1.0)]
     row = summary(case, rows)
@@ -79,7 +79,7 @@ def test_a_case_is_judged_by_its_median():
     assert summary(Case("c", "", 100, target=51), rows)["targets"][0]["reached"] is False
 
 
-def test_limits_of_time_memory_and_creations_are_judged():
+def test_limits_of_time_memory_and_creations_are_evaluated():
     case = Case("c", "a case", 100, cpu_limit=2, memory_limit=40 * 2**20, creations=200)
     row = summary(case, [figures(tasks=300, creation_cpu=1.0)])
     assert [target["reached"] for target in row["targets"]] == [True, False, True]

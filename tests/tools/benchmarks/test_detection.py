@@ -42,10 +42,10 @@ def search(mutant="E05", *, repeat=0, part="main", **figures):
     return {"part": part, "mutant": mutant, "repeat": repeat} | plain | figures
 
 
-def hunted(profile="calm", *, first=1, alarms=(), counters=()):
+def hunted(profile="no-faults", *, first=1, alarms=(), counters=()):
     return {
         "part": "control", "mutant": "", "repeat": 0, "profile": profile, "first": first,
-        "runs": 100, "cpu": 1.0, "steps": 5000, "simulated": 10**11, "verdicts": {"held": 100},
+        "runs": 100, "cpu": 1.0, "steps": 5000, "simulated": 10**11, "verdicts": {"passed": 100},
         "counters": dict.fromkeys(counters, 1), "alarms": list(alarms),
     }  # fmt: skip
 
@@ -95,7 +95,7 @@ def test_an_incomplete_journal_line_is_repeated(tmp_path):
     assert [one.runs for one in Journal(path).searches("main", "E05")] == [10, 10]
 
 
-def test_the_control_is_spread_evenly_and_goes_on(journal):
+def test_the_control_is_spread_evenly_and_continues(journal):
     jobs = list(controls(journal, 100 * len(CONTROLS)))
     assert sorted(job.profile for job in jobs) == sorted(CONTROLS)
     journal.add(hunted(jobs[0].profile, first=jobs[0].first))
@@ -107,7 +107,7 @@ def test_the_control_is_spread_evenly_and_goes_on(journal):
 def test_the_control_hunts_the_correct_code(journal):
     carry_out(journal, [detection.Job("control", first=1, profile="churn", count=5)])
     (line,) = journal.of("control")
-    assert (line["runs"], line["alarms"], line["verdicts"]["held"]) == (5, [], 5)
+    assert (line["runs"], line["alarms"], line["verdicts"]["passed"]) == (5, [], 5)
 
 
 @pytest.mark.slow
@@ -150,7 +150,7 @@ def test_pages_say_which_searches_were_stopped_early(journal, tmp_path):
     journal.add(search("E23", cpu=2.0))
     write_pages(journal, tmp_path, CONSENSUS)
     page = (tmp_path / "detection-power-consensus.md").read_text()
-    assert "Of the others 1 were not looked for that long: the search was stopped after 2" in page
+    assert "Of the others, 1 had a shorter search: it was stopped after 2" in page
 
 
 def test_pages_name_false_alarms_and_missing_faults(journal, tmp_path):
@@ -158,7 +158,7 @@ def test_pages_name_false_alarms_and_missing_faults(journal, tmp_path):
     journal.add(hunted(counters=counters, alarms=[(5, "log matching", "at 3")]))
     problems = write_pages(journal, tmp_path, CONSENSUS)
     assert problems == [
-        "false alarm: calm, seed 5: log matching: at 3",
+        "false alarm: no-faults, seed 5: log matching: at 3",
         "never seen in 100 hunts of the correct code: wipe",
     ]
     page = (tmp_path / "detection-power-consensus.md").read_text()

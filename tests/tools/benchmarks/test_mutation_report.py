@@ -67,7 +67,7 @@ def test_mutants_of_unchanged_functions_keep_their_verdict():
 def test_mutants_that_were_cut_off_count_as_not_noticed():
     cut = [*ALL[:3], mutant(CUT_OFF)]
     assert share(cut) == 75.0
-    assert faults(cut, {}) == ["1 mutants were cut off: try them again"]
+    assert faults(cut, {}) == ["1 mutants hit mutmut's time limit too early: run them again"]
     assert "1 more were cut off" in as_markdown(cut, {}, "tool 1")
 
 
@@ -81,7 +81,7 @@ def test_the_report_lists_survivors_under_their_reasons(tmp_path):
     assert rows[-1]["reason"] == "why"
 
 
-def test_every_reason_in_the_list_says_something():
+def test_no_reason_in_the_list_is_empty():
     listed = reasons()
     assert listed
     assert all(len(why) > 20 and key.count(" | ") == 2 for key, why in listed.items())

@@ -5,7 +5,7 @@ from statistics import fmean
 import pytest
 
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.gossip.timing import suspicion_timeouts
+from simswarm.swarm.gossip.timing import compute_suspicion_timeouts
 from simswarm.worlds.sim.digest import Digest
 from tools.benchmarks.gossip import Group, Swarm, replay
 from tools.papers import demers, elections, lifeguard
@@ -55,7 +55,7 @@ def test_lifeguard_prevents_most_false_positives():
 
 
 def test_lifeguard_waits_for_three_confirmations_whatever_alpha_is():
-    timeouts = suspicion_timeouts(10, lifeguard.Setup("lifeguard", 10, 2, 4).tuning)
+    timeouts = compute_suspicion_timeouts(10, lifeguard.Setup("lifeguard", 10, 2, 4).tuning)
     assert (len(timeouts), timeouts[0], timeouts[-1]) == (4, 8 * SECOND, 2 * SECOND)
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 from tools.benchmarks.random_bugs import measurement, page, trials
 from tools.benchmarks.random_bugs.changes import draw, locate, sites_in
 from tools.benchmarks.random_bugs.listing import listing
@@ -58,7 +58,7 @@ def edits(source):
     return [site.change for site in sites_in("agent/a.py", source)]
 
 
-def test_operators_leave_alone_what_is_no_behaviour():
+def test_operators_skip_code_without_behavior():
     assert [(change.operator, change.before, change.after) for change in edits(SOURCE)] == [
         ("drop statement", "self.items = items", "pass"),
         ("return early", "assert limit > 0", "return"),
@@ -125,7 +125,7 @@ class SmallHunts:
         if seed == 2 or (limit != 9 and seed == 3):
             return RunOutcome("fail", (Failure("invariant", "limits hold"),))
         trace = [
-            record_of(delay, "m1", "task.state", (("task", str(number)),))
+            create_trace_record(delay, "m1", "task.state", (("task", str(number)),))
             for number in range(running)
         ]
         return RunOutcome("pass", (), run=SimpleNamespace(trace=trace))

@@ -1,4 +1,4 @@
-"""The phases of a large swarm, with a small one."""
+"""The benchmark of a large swarm's phases, run on a small swarm."""
 
 from __future__ import annotations
 

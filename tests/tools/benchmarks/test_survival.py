@@ -20,7 +20,7 @@ PATIENTS = [Search(t, True) for t in ENDED] + [Search(t, False) for t in WENT_ON
     [(5, 1.0), (6, 0.857), (7, 0.807), (10, 0.753), (13, 0.690), (16, 0.627), (22, 0.538),
      (23, 0.448), (30, 0.448)],
 )  # fmt: skip
-def test_the_curve_is_that_of_the_books(week, left):
+def test_the_survival_curve_matches_the_textbook_example(week, left):
     share, low, high = found_by(PATIENTS, week)
     assert 1 - share == pytest.approx(left, abs=0.0006)
     assert 0 <= low <= share <= high <= 1

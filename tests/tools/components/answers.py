@@ -1,4 +1,4 @@
-"""Compares the answers of our components to recorded cases with the real ones."""
+"""Compares our components' responses to recorded cases with those of the real components."""
 
 from __future__ import annotations
 

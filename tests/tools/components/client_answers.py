@@ -1,6 +1,6 @@
-"""Compares what docker's client printed, and what it had the manager change, with our answers.
+"""Compares the output of docker's client, and the changes that it requested, with ours.
 
-Empty fields and the API's defaults say nothing, except where 0 or an empty object is a setting.
+Empty fields and the API's defaults are ignored, except where 0 or an empty object is a setting.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`python -m tools.components`: one answer per line, and a bad case doesn't stop the others."""
+"""`python -m tools.components` prints one response per line, and continues after a bad case."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def run(component: str, text: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, input=text, capture_output=True, text=True, check=False)
 
 
-def test_every_case_gets_its_answer():
+def test_every_case_gets_its_response():
     lines = (VECTORS / "naming.jsonl").read_text()
     done = run("naming", lines)
     assert done.returncode == 0, done.stderr

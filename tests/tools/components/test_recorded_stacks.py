@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from simswarm.docker.client.formatters.stack_config import stack_config
+from simswarm.docker.client.formatters.stack_config import format_stack_config
 from tests.tools.components.client_answers import stack_differences
 from tools.components.stack_files import StackFolder, stack_files
 
@@ -58,6 +58,6 @@ def test_edge_cases_differ_only_where_it_is_known():
 
 def test_stack_config_prints_what_the_client_28_printed():
     for case in recorded("stack_config"):
-        config = StackFolder(case["files"], case["environment"], "28").stack(case["arguments"])
+        config = StackFolder(case["files"], case["environment"], "28").load_stack(case["arguments"])
         is_known = any(word in case["output"] for word in ("x-cluster-spec", "2020-13-45"))
-        assert (stack_config(config) + "\n" != case["output"]) == is_known, case["files"]
+        assert (format_stack_config(config) + "\n" != case["output"]) == is_known, case["files"]

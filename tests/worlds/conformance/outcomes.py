@@ -1,7 +1,7 @@
-"""Bring outcomes of docker command lines into a form in which equal ones are equal.
+"""Normalize the outcomes of docker command lines, so that they can be compared.
 
-Empty fields and Docker's usual words are left out: the engine adds some of them, and the client
-others. The order of some lists is chance, because the client keeps them in Go's maps.
+Empty fields and Docker's default values are omitted: the engine adds some of them, and the client
+others. The order of some lists is random, because the client keeps them in Go maps.
 """
 
 from __future__ import annotations

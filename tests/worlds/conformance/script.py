@@ -1,7 +1,7 @@
-"""The conformance script: one story, told in the verbs of a `Stage`.
+"""The conformance script: one sequence of events, expressed as calls to a `Stage`.
 
  0 s  all boot            60 s  fsync of m3 fails, m3 halts     160 s  w2 is killed
-20 s  web ×4; slow        80 s  m3 is mended and boots          200 s  w2 is back
+20 s  web ×4; slow        80 s  m3 is repaired and boots        200 s  w2 is back
 30 s  m2 is slow         100 s  web becomes app:2               220 s  m1, the leader, is killed
 40 s  m3 cut off; a call is cancelled; healed                   260 s  m1 is back    290 s  end
 50 s  web ×6

@@ -1,9 +1,8 @@
 """Reduces a trace to one sequence of changes per object, without times, ids and nodes.
 
-Tasks have no names, so a service's tasks are compared as they stand in their slots: per slot, the
-sequences of its tasks in the order of their creation. Slots of a service are alike, and which of
-them comes to stand on which node is a matter of chance and of microseconds: they are compared
-without their numbers.
+Tasks have no names, so a service's tasks are compared by slot: each slot has the sequences of its
+tasks in creation order. The slots of a service are interchangeable, and their placement depends on
+randomness and timing, so they are compared without their numbers.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The two stages on which the conformance script is played: simulated and live.
+"""The two environments in which the conformance script runs: simulated and live.
 
-Both have five real nodes and the same verbs. The live one runs all nodes in this process, on real
-sockets and real files; its clock is virtual, and both have simulated engines.
+Both have five real nodes, simulated engines and the same methods. The live environment runs all
+nodes in this process, on real sockets and real files, with a virtual clock.
 """
 
 from __future__ import annotations
@@ -146,7 +146,7 @@ class SimStage:
         self.world.heal()
 
     def break_fsync(self, name: str, broken: bool) -> None:
-        self.world.fault_disk(name, DiskFault(error=broken))
+        self.world.set_disk_fault(name, DiskFault(error=broken))
 
     def close(self) -> None: ...
 
@@ -162,7 +162,7 @@ class KeptEngine(SimulatedEngine):
         self._engine = Engine(self._env, Registry(images), Entropy(1), self)
 
     async def open(self, sink: EngineSink) -> None:
-        self._advance()
+        self._process_due_events()
         self._sink = sink
         self._engine.boot()
 
@@ -193,7 +193,7 @@ class LiveNode:
     def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
         self.stage.records.append((at, self.config.name, kind, dict(fields)))
 
-    def replied(self, call: int, frame: bytes, last: bool) -> None:
+    def on_reply(self, call: int, frame: bytes, last: bool) -> None:
         found = self.calls.pop(call, None)
         if found is not None:
             found(codec.decode(frame))
@@ -204,7 +204,7 @@ class LiveNode:
         self.calls[id] = on_reply
         return id * 100 + NAMES.index(self.config.name)
 
-    def halted(self, reason: str) -> None:
+    def on_halted(self, reason: str) -> None:
         self.stage.note(self.config.name, "process.crash", lose="nothing", reason=reason)
         self.stage.loop.create_task(self.end())
 

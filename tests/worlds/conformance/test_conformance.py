@@ -60,7 +60,7 @@ def test_every_object_goes_through_the_same_states(both: tuple[Played, Played]) 
 
 
 @pytest.mark.slow
-def test_clients_get_the_same_answers(both: tuple[Played, Played]) -> None:
+def test_clients_get_the_same_responses(both: tuple[Played, Played]) -> None:
     simulated, live = both
     assert live.answers == simulated.answers
     assert live.answers["create web"] == "ServiceResult"
@@ -68,7 +68,7 @@ def test_clients_get_the_same_answers(both: tuple[Played, Played]) -> None:
 
 
 @pytest.mark.slow
-def test_a_cancelled_call_gets_no_answer(both: tuple[Played, Played]) -> None:
+def test_a_cancelled_call_gets_no_response(both: tuple[Played, Played]) -> None:
     assert [played.answers["create ghost"] for played in both] == ["none", "none"]
 
 

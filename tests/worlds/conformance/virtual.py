@@ -1,7 +1,7 @@
-"""An asyncio loop whose clock jumps to the next timer as soon as nothing real is under way.
+"""An asyncio loop whose clock jumps to the next timer as soon as no real I/O is in progress.
 
-Sockets, files and threads are real; only waiting is not. Before it jumps, the loop waits for all
-jobs in threads, and gives the loopback `GRACE` to bring what was sent.
+Sockets, files and threads are real; only waiting is simulated. Before it jumps, the loop waits for
+all jobs in threads, and allows `GRACE` for the loopback interface to deliver sent data.
 """
 
 from __future__ import annotations

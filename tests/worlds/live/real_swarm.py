@@ -1,7 +1,7 @@
-"""A real swarm of one drained manager, m1, in namespaces of its own, and the same one simulated.
+"""A real single-manager swarm in its own namespaces, and its simulated counterpart.
 
-Both carry out command lines and show their objects, without what no two swarms share: ids, keys,
-moments, certificates.
+The manager, m1, is drained. Both swarms run command lines and return their objects, without the
+values that differ between any two swarms: ids, keys, timestamps and certificates.
 """
 
 from __future__ import annotations
@@ -165,19 +165,19 @@ class RealSwarm:
         if not self._is_in_a_swarm():
             return {}
         for _ in range(50):  # the manager allocates addresses by and by
-            networks = [one for one in self.api.networks() if one["Name"] not in FIRST]
-            if all(one["Driver"] for one in networks):
+            networks = [network for network in self.api.networks() if network["Name"] not in FIRST]
+            if all(network["Driver"] for network in networks):
                 break
             time.sleep(0.02)
         return _by_name(
             {
-                "network": [self.api.inspect_network(one["Id"]) for one in networks],
+                "network": [self.api.inspect_network(network["Id"]) for network in networks],
                 "secret": self.api.secrets(),
                 "config": self.api.configs(),
                 "node": self.api.nodes(),
                 "service": [
-                    self.api.inspect_service(one["ID"], insert_defaults=True)
-                    for one in self.api.services()
+                    self.api.inspect_service(service["ID"], insert_defaults=True)
+                    for service in self.api.services()
                 ],
             }
         )
@@ -196,7 +196,7 @@ class RealSwarm:
         for one in api.networks():
             if one["Name"] not in FIRST:
                 self._remove_network(one["Id"])
-        if not any(one["Name"] == "ingress" for one in api.networks()):
+        if not any(network["Name"] == "ingress" for network in api.networks()):
             api.create_network("ingress", "overlay", ingress=True)
         swarm, (node,) = api.inspect_swarm(), api.nodes()
         if swarm["Spec"] != self._settings:
@@ -252,7 +252,9 @@ class SimulatedSwarm:
 
     def run(self, line: str) -> Outcome:
         """Carry out a command line in the current folder."""
-        with mock.patch.object(Clients, "_end", autospec=True, side_effect=Clients._end) as end:
+        with mock.patch.object(
+            Clients, "_finish_attempt", autospec=True, side_effect=Clients._finish_attempt
+        ) as end:
             try:
                 outcome = Outcome(False, self._swarm.docker(f"--host m1 {line}"), "")
             except SimswarmError as error:
@@ -267,7 +269,7 @@ class SimulatedSwarm:
             ids = self._swarm.docker(f"{kind} ls -q").split()
             if kind == "network":
                 names = self._swarm.docker("network ls --format '{{.Name}}'").split()
-                ids = [one for one in names if one not in FIRST]
+                ids = [name for name in names if name not in FIRST]
             shown = self._swarm.docker(f"{kind} inspect {' '.join(ids)}") if ids else "[]"
             found[kind] = json.loads(shown)
         return _by_name(found)

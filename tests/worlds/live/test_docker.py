@@ -15,13 +15,13 @@ import pytest
 from simswarm.swarm.base.engine import (
     ContainerConfig,
     ContainerDied,
+    ContainerEventPayload,
     ContainerFile,
-    ContainerPrinted,
+    ContainerLogBatch,
     ContainerUnhealthy,
     CreateContainer,
     Done,
     EngineCommand,
-    EngineOccurrence,
     Failed,
     HealthCheck,
     ListContainers,
@@ -49,19 +49,21 @@ class Bench:
         self._changed = asyncio.Event()
         self._id = 0
 
-    def engine_result(self, id: int, outcome: Outcome) -> None:
+    def on_engine_result(self, id: int, outcome: Outcome) -> None:
         self.log.append((id, outcome))
         self._changed.set()
 
-    def engine_event(self, occurrence: EngineOccurrence) -> None:
+    def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
         self.log.append(occurrence)
         self._changed.set()
 
-    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
+    def record_engine_action(
+        self, action: str, config: ContainerConfig, exit_code: int | None
+    ) -> None:
         self.acts.append((action, config, exit_code))
         self._changed.set()
 
-    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+    def record_health_result(self, config: ContainerConfig, *, healthy: bool) -> None:
         self.acts.append(("healthy" if healthy else "unhealthy", config, None))
         self._changed.set()
 
@@ -83,7 +85,7 @@ class Bench:
         )
         return outcome
 
-    async def occurrence(self, kind: type[EngineOccurrence]) -> Any:
+    async def occurrence(self, kind: type[ContainerEventPayload]) -> Any:
         found = await self.until(lambda: [entry for entry in self.log if isinstance(entry, kind)])
         return found[0]
 
@@ -184,7 +186,7 @@ def test_an_absent_image_is_missing_and_never_pulled(
     run(script())
 
 
-def test_an_exit_code_is_reported_and_a_command_that_is_not_there_is_a_failed_start(
+def test_an_exit_code_is_reported_and_a_missing_command_is_a_failed_start(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
@@ -272,7 +274,7 @@ def test_a_node_sees_only_its_own_containers(
     run(script())
 
 
-def test_a_create_that_was_not_noted_is_found_again(
+def test_a_container_whose_creation_was_not_recorded_is_found_again(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
@@ -310,7 +312,7 @@ def test_a_cancelled_wait_for_health_gives_no_result_and_frees_the_lane(
 
 
 @pytest.mark.slow
-def test_what_a_container_printed_is_read_in_order_and_followed_to_its_end(
+def test_container_logs_are_read_in_order_and_followed_to_the_end(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     said = "echo one; sleep 1; echo two >&2; sleep 1; echo three; sleep 2; echo four; exit 3"
@@ -323,7 +325,7 @@ def test_what_a_container_printed_is_read_in_order_and_followed_to_its_end(
         assert isinstance(created, Done)
 
         def told(reader: int) -> list[Any]:
-            events = [event for event in bench.log if isinstance(event, ContainerPrinted)]
+            events = [event for event in bench.log if isinstance(event, ContainerLogBatch)]
             return [line for event in events if event.reader == reader for line in event.lines]
 
         container = created.container

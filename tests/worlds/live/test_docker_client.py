@@ -147,7 +147,9 @@ def _compare(
     """
     monkeypatch.chdir(swarms.folder)
     if "gcplogs" not in swarms.log_drivers:  # Debian builds its later engines without it
-        built_in = tuple(one for one in defaults._ENGINE_PLUGINS if one != ("Log", "gcplogs"))
+        built_in = tuple(
+            plugin for plugin in defaults._ENGINE_PLUGINS if plugin != ("Log", "gcplogs")
+        )
         monkeypatch.setattr(defaults, "_ENGINE_PLUGINS", built_in)
     wrong = _differing(swarms, cases)
     for _ in range(2):

@@ -14,11 +14,11 @@ from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.worlds.live.framing import (
     MAX_FRAME_BYTES,
     datagram,
-    framed,
+    decode_datagram,
+    decode_hello,
+    encode_frame,
     hello,
-    read_datagram,
     read_frame,
-    read_hello,
 )
 
 HELLO = hello("m1", Channel.CONTROL, b"-----BEGIN CERTIFICATE-----")
@@ -39,13 +39,13 @@ def damaged(draw: st.DrawFn, good: bytes) -> bytes:
 @example(b"\xdd\xff\xff\xff\xff")
 def test_any_greeting_is_read_or_refused(payload):
     with suppress(RemoteProtocolError):
-        assert read_hello(payload).version == 1
+        assert decode_hello(payload).version == 1
 
 
 @given(st.one_of(damaged(DATAGRAM), st.binary(max_size=60)))
 def test_any_datagram_is_read_or_refused(data):
     with suppress(RemoteProtocolError):
-        sender, payload = read_datagram(data)
+        sender, payload = decode_datagram(data)
         assert isinstance(sender.name, str)
         assert len(payload) < len(data)
 
@@ -53,7 +53,7 @@ def test_any_datagram_is_read_or_refused(data):
 def test_a_length_beyond_all_bounds_is_refused_before_anything_is_kept():
     async def script() -> None:
         reader = asyncio.StreamReader()
-        reader.feed_data(framed(b"fine") + (MAX_FRAME_BYTES + 1).to_bytes(4, "big"))
+        reader.feed_data(encode_frame(b"fine") + (MAX_FRAME_BYTES + 1).to_bytes(4, "big"))
         assert await read_frame(reader) == b"fine"
         with pytest.raises(RemoteProtocolError, match="frame of"):
             await read_frame(reader)
@@ -63,10 +63,10 @@ def test_a_length_beyond_all_bounds_is_refused_before_anything_is_kept():
 
 @pytest.mark.parametrize("name", ["m1", "node one", "häns", "10.0.0.1:2377"])
 def test_a_node_may_have_any_name_that_can_be_shown(name):
-    assert read_hello(hello(name, Channel.CONTROL)).name == name
+    assert decode_hello(hello(name, Channel.CONTROL)).name == name
 
 
 @pytest.mark.parametrize("name", ["", "m1\x1b[2J", "m1?4f9a02c1", 256 * "m"])
 def test_other_names_are_refused(name):
     with pytest.raises(RemoteProtocolError, match="name"):
-        read_hello(hello(name, Channel.CONTROL))
+        decode_hello(hello(name, Channel.CONTROL))

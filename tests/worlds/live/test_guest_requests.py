@@ -12,7 +12,7 @@ from dnslib import RR, DNSRecord
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.worlds.live.guest import outside, requests
-from simswarm.worlds.live.guest.orders import SendRequest
+from simswarm.worlds.live.guest.commands import SendRequest
 from simswarm.worlds.live.guest.requests import CLIENT_ENDED, NOT_HTTP, TOO_SLOW, Requests
 from simswarm.worlds.live.guest.sockets import Namespace
 
@@ -27,7 +27,7 @@ def guest(tmp_path, monkeypatch):
     (tmp_path / "ns/net").touch()
     (tmp_path / "root/etc").mkdir(parents=True)
     (tmp_path / "root/etc/resolv.conf").write_text("# Docker\nsearch a\nnameserver 127.0.0.1\n")
-    monkeypatch.setattr(Namespace, "_enter", lambda self, descriptor: None)
+    monkeypatch.setattr(Namespace, "_enter_namespace", lambda self, descriptor: None)
     monkeypatch.setattr(outside, "NAMESPACE_FILE", tmp_path / "ns/net")
     monkeypatch.setattr(requests, "LONGEST_DELAY", 3600 * SECOND)
     return Requests({"api": tmp_path}.get)
@@ -83,7 +83,7 @@ async def send_one(guest, step, **changes):
         ([b"-ERR unknown command\r\n"], "", NOT_HTTP),
     ],
 )
-def test_an_answer_is_reported_in_the_words_of_the_simulator(run, guest, step, error, unmeasured):
+def test_a_response_is_reported_in_the_simulators_terms(run, guest, step, error, unmeasured):
     result = run(send_one(guest, step))
     assert (result.error, result.unmeasured) == (error, unmeasured)
 
@@ -99,7 +99,9 @@ def test_a_closed_port_refuses(run, guest):
         assert run(guest.send(order(closed.getsockname()[1]))).error == "connection refused"
 
 
-def test_a_kept_connection_is_replaced_if_it_broke_while_idle_and_not_during_a_request(run, guest):
+def test_a_persistent_connection_is_replaced_if_it_broke_while_idle_and_not_during_a_request(
+    run, guest
+):
     async def send_all():
         async with serving([OK], [OK, "close"], [OK], ["close"]) as port:
             results = []
@@ -109,9 +111,9 @@ def test_a_kept_connection_is_replaced_if_it_broke_while_idle_and_not_during_a_r
             return results
 
     results = run(send_all())
-    assert [one.error for one in results] == ["", "", "", "connection reset"]
-    assert [bool(one.broken) for one in results] == [False, False, True, True]
-    assert [one.age > 0 for one in results] == [False, True, False, True]
+    assert [result.error for result in results] == ["", "", "", "connection reset"]
+    assert [bool(result.broken) for result in results] == [False, False, True, True]
+    assert [result.age > 0 for result in results] == [False, True, False, True]
 
 
 def test_a_container_asks_its_own_name_server(run, guest, monkeypatch):

@@ -1,5 +1,4 @@
-"""A node asks a real HTTPS server outside the swarm: with its newest certificate, and with
-patience that ends."""
+"""A node calls a real external HTTPS server, with its newest certificate and with a timeout."""
 
 from __future__ import annotations
 
@@ -23,14 +22,14 @@ from simswarm.swarm.pki.certificates import (
     WORKER,
     Authority,
     Subject,
+    create_csr,
     create_root,
-    is_for,
     issue,
-    new_request,
+    matches_private_key,
     new_serial,
 )
-from simswarm.swarm.pki.cfssl import node_request, parse_answer
-from simswarm.swarm.pki.keys import key_pem, new_private_key
+from simswarm.swarm.pki.cfssl import build_node_sign_request, parse_sign_response
+from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
 from simswarm.worlds.live.https_client import HTTPSClient
 from simswarm.worlds.live.tls import TLSContexts
 from simswarm.worlds.sim.external_cas import sign
@@ -69,7 +68,7 @@ class Server:
 
 def papers_of(node: str) -> tuple[bytes, bytes]:
     key = new_private_key(CHANCE)
-    return issue(ROOT, new_request(key), Subject(node, MANAGER, "c"), NOW, new_serial(CHANCE)), key
+    return issue(ROOT, create_csr(key), Subject(node, MANAGER, "c"), NOW, new_serial(CHANCE)), key
 
 
 @asynccontextmanager
@@ -79,7 +78,7 @@ async def server(folder: Path) -> AsyncIterator[Server]:
     context.load_verify_locations(cadata=ROOT.certificate.decode())
     # its name is `localhost`, as a node's certificate has its id
     chain, key = papers_of("localhost")
-    (folder / "server").write_bytes(key_pem(key) + chain)
+    (folder / "server").write_bytes(encode_key_pem(key) + chain)
     context.load_cert_chain(folder / "server")
     made = Server()
     listening = await asyncio.start_server(made.serve, "127.0.0.1", 0, ssl=context)
@@ -105,7 +104,7 @@ class Asking:
 
 
 KEY = new_private_key(CHANCE)
-REQUEST = node_request(new_request(KEY), Subject("w1", WORKER, "c"))
+REQUEST = build_node_sign_request(create_csr(KEY), Subject("w1", WORKER, "c"))
 
 
 def test_crt38_crt39_a_real_signer_is_shown_the_newest_certificate(
@@ -117,7 +116,7 @@ def test_crt38_crt39_a_real_signer_is_shown_the_newest_certificate(
             for chain, key in (papers_of("m1"), papers_of("m1")):
                 node.tls.use(chain, key, ROOT.certificate)
                 posted = await node.ask(REQUEST)
-                assert is_for(parse_answer(posted.status, posted.body), KEY)
+                assert matches_private_key(parse_sign_response(posted.status, posted.body), KEY)
                 own = x509.load_pem_x509_certificate(chain)
                 assert signer.shown[-1] == own.public_bytes(serialization.Encoding.DER)
             assert await node.ask(b"") == Posted(1), "it is there"
@@ -151,7 +150,7 @@ def test_crt38_a_slow_or_false_external_ca_is_an_error(
     run(script())
 
 
-def test_crt38_no_more_of_an_answer_is_read_than_was_wished(run: Any, tmp_path: Path) -> None:
+def test_crt38_no_more_of_a_response_is_read_than_the_limit(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         async with server(tmp_path) as signer:
             signer.answer = b"A" * 1_000_000

@@ -43,7 +43,11 @@ def test_live_managers_come_back_from_snapshots(
     captured = capsys.readouterr()
     assert code == 0, (captured.err, captured.out)
     records = [json.loads(line) for line in Path("trace.ndjson").read_text().splitlines()]
-    actions = {(one["node"], one["action"]) for one in records if one["kind"] == "raft.snapshot"}
+    actions = {
+        (record["node"], record["action"])
+        for record in records
+        if record["kind"] == "raft.snapshot"
+    }
     assert {("m1", "made"), ("m2", "made"), ("m3", "installed")} <= actions
     result = json.loads(captured.out)
-    assert all(not one["violations"] for one in result["invariants"])
+    assert all(not invariant["violations"] for invariant in result["invariants"])

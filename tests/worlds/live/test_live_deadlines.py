@@ -1,4 +1,4 @@
-"""Invariants with a time limit are judged in live runs too, also while nothing is committed."""
+"""Invariants with a deadline are checked in live runs too, even while nothing is committed."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ events: [{at: 500ms, drain: w1}]
 
 
 @pytest.mark.slow
-def test_a_drained_node_is_judged_though_nothing_else_happens(
+def test_a_drained_node_is_evaluated_though_nothing_else_happens(
     tmp_path: Path, monkeypatch: Any, capsys: Any
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -36,7 +36,7 @@ def append(token: int, *records: bytes, file: str = "wal") -> Write:
     return Write(file, WriteMode.APPEND, records, token)
 
 
-def test_what_was_written_is_found_again(run: Any, tmp_path: Path) -> None:
+def test_written_data_is_read_back(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         done = Done()
         disk = LiveDisk(tmp_path, done)
@@ -59,7 +59,7 @@ def test_what_was_written_is_found_again(run: Any, tmp_path: Path) -> None:
     run(script())
 
 
-def test_crt01_what_a_node_keeps_is_for_nobody_else(run: Any, tmp_path: Path) -> None:
+def test_crt01_a_nodes_files_are_private(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         disk = LiveDisk(tmp_path / "m1", Done())
         assert (tmp_path / "m1").stat().st_mode & 0o077 == 0
@@ -197,7 +197,7 @@ def test_a_directory_has_one_user_at_a_time(run: Any, tmp_path: Path) -> None:
 def test_writes_wait_while_there_is_no_file_descriptor(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         done, waited = Done(), list[str]()
-        disk = LiveDisk(tmp_path, done, waited=lambda what, seconds: waited.append(what))
+        disk = LiveDisk(tmp_path, done, on_wait=lambda what, seconds: waited.append(what))
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         probe = os.open(tmp_path, os.O_RDONLY)  # the lowest free descriptor: none below it is
         os.close(probe)
@@ -217,7 +217,7 @@ def test_writes_wait_while_there_is_no_file_descriptor(run: Any, tmp_path: Path)
     run(script())
 
 
-def test_a_write_that_takes_long_is_told_of_before_it_ends(
+def test_a_slow_write_is_reported_before_it_ends(
     run: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("simswarm.worlds.live.disk.SLOW_SECONDS", 0.01)
@@ -225,7 +225,7 @@ def test_a_write_that_takes_long_is_told_of_before_it_ends(
     async def script() -> None:
         done, gate, told = Done(), threading.Event(), asyncio.Event()
         disk = LiveDisk(
-            tmp_path, done, sync=lambda _: gate.wait(10) and None, waited=lambda *_: told.set()
+            tmp_path, done, sync=lambda _: gate.wait(10) and None, on_wait=lambda *_: told.set()
         )
         disk.write(append(1, b"a"))
         await told.wait()

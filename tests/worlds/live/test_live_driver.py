@@ -1,4 +1,4 @@
-"""The live driver around a node that does what a test tells it."""
+"""The live driver, tested with a scripted node."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ from simswarm.swarm.wire.control import ListNodes
 from simswarm.worlds.live import engine as lanes
 from simswarm.worlds.live.driver import Driver, Environment
 from simswarm.worlds.live.engine import Engine, QueuedEngine
-from simswarm.worlds.live.simulated_engine import AT_ONCE, SimulatedEngine
+from simswarm.worlds.live.simulated_engine import INSTANT_IMAGE, SimulatedEngine
 from simswarm.worlds.live.system import SystemClock
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.machine.images import Exit, Images
@@ -111,10 +111,10 @@ class Sink:
     def record(self, at: int, kind: str, fields: tuple[tuple[str, Any], ...]) -> None:
         self.records.append((kind, dict(fields)))
 
-    def replied(self, call: int, frame: bytes, last: bool) -> None:
+    def on_reply(self, call: int, frame: bytes, last: bool) -> None:
         self.replies.append((call, frame, last))
 
-    def halted(self, reason: str) -> None:
+    def on_halted(self, reason: str) -> None:
         self.reasons.append(reason)
 
 
@@ -164,7 +164,7 @@ def test_timers_fire_once_at_their_time_and_not_when_cancelled(run: Any, tmp_pat
     run(script())
 
 
-def test_a_timer_that_fired_but_was_cancelled_before_its_turn_is_not_told(
+def test_a_timer_cancelled_between_firing_and_delivery_is_not_delivered(
     run: Any, tmp_path: Path
 ) -> None:
     async def script() -> None:
@@ -184,7 +184,9 @@ def test_a_timer_that_fired_but_was_cancelled_before_its_turn_is_not_told(
     run(script())
 
 
-def test_what_waits_for_a_write_leaves_when_it_is_durable(run: Any, tmp_path: Path) -> None:
+def test_effects_that_wait_for_a_write_are_sent_when_it_is_durable(
+    run: Any, tmp_path: Path
+) -> None:
     async def script() -> None:
         bench = Bench(tmp_path)
         await bench.start(
@@ -249,7 +251,7 @@ def test_replies_of_a_call_keep_their_order_behind_a_held_one(run: Any, tmp_path
     run(script())
 
 
-def test_a_failed_write_is_told_and_ends_the_node_and_what_waited_for_it_is_lost(
+def test_a_failed_write_is_reported_stops_the_node_and_drops_the_waiting_effects(
     run: Any, tmp_path: Path
 ) -> None:
     async def script() -> None:
@@ -287,7 +289,7 @@ def test_after_a_halt_nothing_more_is_performed(run: Any, tmp_path: Path) -> Non
     run(script())
 
 
-def test_credentials_are_shown_from_now_on(run: Any, tmp_path: Path) -> None:
+def test_new_credentials_are_used_for_later_connections(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         bench = Bench(tmp_path)
         own = create_swarm("a", Entropy(1), time.time_ns())
@@ -335,8 +337,8 @@ def test_a_crash_keeps_what_was_durable_and_the_next_boot_finds_it(
 
 def engine(name: str, **behaviour: Any) -> SimulatedEngine:
     """An engine on which one image doesn't do everything at once."""
-    images = Images(AT_ONCE)
-    images.set(name, replace(AT_ONCE, **behaviour))
+    images = Images(INSTANT_IMAGE)
+    images.set(name, replace(INSTANT_IMAGE, **behaviour))
     return SimulatedEngine(images)
 
 
@@ -394,7 +396,7 @@ class StuckEngine(QueuedEngine):
         return await asyncio.Future()
 
 
-def test_a_command_past_its_deadline_fails_for_now(
+def test_a_command_past_its_deadline_fails_temporarily(
     run: Any, tmp_path: Path, monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(lanes, "PULL_DEADLINE", 50 * MILLISECOND)
@@ -403,7 +405,7 @@ def test_a_command_past_its_deadline_fails_for_now(
         bench = Bench(tmp_path, StuckEngine())
         await bench.start(RunEngine(1, PullImage("slow", "t")))
         (result,) = await bench.puppet.until(EngineResult)
-        assert result.outcome == Failed("the engine did not answer within 50ms", temporary=True)
+        assert result.outcome == Failed("the engine did not respond within 50ms", temporary=True)
         await bench.driver.close()
 
     run(script())

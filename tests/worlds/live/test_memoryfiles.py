@@ -1,4 +1,4 @@
-"""Secrets of live containers lie in a folder that nobody else can have prepared."""
+"""Secrets of live containers are stored in a directory that no other user can have prepared."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def write() -> list[tuple[str, str]]:
     return list(MemoryFiles("swarm", "w1").write("task", [SECRET]))
 
 
-def test_files_lie_where_nobody_else_can_look_until_the_container_is_gone(home: Path) -> None:
+def test_files_are_private_until_the_container_is_removed(home: Path) -> None:
     ((path, target),) = write()
     assert Path(path).read_bytes() == b"swordfish"
     assert target == "/run/secrets/password"
@@ -40,7 +40,7 @@ def test_files_lie_where_nobody_else_can_look_until_the_container_is_gone(home: 
     files.delete("task")
 
 
-def test_a_folder_that_others_can_look_into_is_closed(home: Path) -> None:
+def test_a_directory_that_others_can_look_into_is_closed(home: Path) -> None:
     home.mkdir(mode=0o755)
     write()
     assert home.stat().st_mode & 0o777 == 0o700
@@ -64,7 +64,7 @@ def somebody_elses(home: Path) -> None:
 
 
 @pytest.mark.parametrize("prepare", [writable, link, somebody_elses])
-def test_a_folder_that_another_user_prepared_is_refused_and_not_changed(
+def test_a_directory_that_another_user_prepared_is_refused_and_not_changed(
     home: Path, prepare: Callable[[Path], None]
 ) -> None:
     prepare(home)

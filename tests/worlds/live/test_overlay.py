@@ -1,4 +1,4 @@
-"""A node's tables become commands for its kernel, and answers to DNS queries."""
+"""A node's tables become commands for its kernel, and responses to DNS queries."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ from simswarm.worlds.live.overlay.forwarding import (
     Overlay,
     RemoteAddress,
     VirtualIP,
-    forwarding_of,
-    overlays_of,
+    compute_forwarding,
+    list_attached_overlays,
 )
-from simswarm.worlds.live.overlay.resolver import answer
+from simswarm.worlds.live.overlay.resolver import build_response
 
 HOSTS = {"m1": ("198.19.0.1", 2377), "w1": ("198.19.0.2", 2377)}
 LAN = "198.19.0.1"
@@ -47,7 +47,9 @@ def tables(swarm: simswarm.Cluster, name: str) -> Any:
 
 
 def forwarding(swarm: simswarm.Cluster) -> Forwarding:
-    return forwarding_of(tables(swarm, "m1"), overlays_of(tables(swarm, "m1")), HOSTS)
+    return compute_forwarding(
+        tables(swarm, "m1"), list_attached_overlays(tables(swarm, "m1")), HOSTS
+    )
 
 
 @pytest.fixture
@@ -84,7 +86,7 @@ def test_a_stopping_task_keeps_its_connections_but_gets_no_new_ones(swarm):
     stopping = forwarding(swarm)
     assert [one.servers for one in stopping.virtual_ips] == [()]
     assert (stopping.ports, len(stopping.backends)) == (frozenset(), 4)
-    assert f":{scripts.CLOSED_PORT}\n" in scripts.nft_script(Forwarding(), stopping, LAN)
+    assert f":{scripts.CLOSED_PORT}\n" in scripts.build_nft_script(Forwarding(), stopping, LAN)
 
 
 @pytest.mark.parametrize("announces", [False, True])
@@ -108,16 +110,16 @@ def test_peers_can_answer_a_task_that_is_not_healthy_yet(swarm, announces):
 def test_a_change_restarts_only_the_round_robin_of_its_own_service():
     web, db = (VirtualIP(FRONT, f"10.0.1.{n}", ("10.0.1.4", "10.0.1.5")) for n in (2, 3))
     old = Forwarding(frozenset([FRONT]), virtual_ips=frozenset([web, db]))
-    assert scripts.nft_script(old, old, LAN) == scripts.ip_script(old, old, LAN) == ""
+    assert scripts.build_nft_script(old, old, LAN) == scripts.build_ip_script(old, old, LAN) == ""
     scaled = old._replace(virtual_ips=frozenset([web, db._replace(servers=("10.0.1.4",))]))
-    flush, rule = scripts.nft_script(old, scaled, LAN).splitlines()
+    flush, rule = scripts.build_nft_script(old, scaled, LAN).splitlines()
     assert flush == "flush chain ip simswarm vip_10_0_1_3"
     assert rule.endswith("numgen inc mod 1 map { 0 : 10.0.1.4 }")
     removed = old._replace(virtual_ips=frozenset([web]))
-    text = scripts.nft_script(old, removed, LAN)
+    text = scripts.build_nft_script(old, removed, LAN)
     assert "numgen" not in text
     assert text.endswith("delete chain ip simswarm vip_10_0_1_3\n")
-    assert scripts.ip_script(old, removed, LAN) == "address delete 10.0.1.3/32 dev lo\n"
+    assert scripts.build_ip_script(old, removed, LAN) == "address delete 10.0.1.3/32 dev lo\n"
 
 
 def test_an_address_that_moves_ends_up_at_its_new_host():
@@ -125,9 +127,9 @@ def test_an_address_that_moves_ends_up_at_its_new_host():
         Forwarding(frozenset([FRONT]), frozenset([RemoteAddress(FRONT, "10.0.1.4", host)]))
         for host in ("198.19.0.2", "198.19.0.3")
     )
-    assert scripts.ip_script(old, new, LAN).splitlines()[-1].startswith("neighbour replace")
-    assert "dst 198.19.0.3" in scripts.bridge_script(old, new).rpartition("delete")[2]
-    assert scripts.bridge_script(old, Forwarding()) == "", "its tunnel is gone by then"
+    assert scripts.build_ip_script(old, new, LAN).splitlines()[-1].startswith("neighbour replace")
+    assert "dst 198.19.0.3" in scripts.build_bridge_script(old, new).rpartition("delete")[2]
+    assert scripts.build_bridge_script(old, Forwarding()) == "", "its tunnel is gone by then"
 
 
 def ask(request: DNSRecord, task: Task = TASK, tasks: int = 2, *, is_datagram: bool = True) -> Any:
@@ -138,7 +140,7 @@ def ask(request: DNSRecord, task: Task = TASK, tasks: int = 2, *, is_datagram: b
             Endpoint(f"w{n}", "f", f"web.{n}.x", address, "web", "w", "10.0.1.2", (), ("www",))
         )
     discovery.add(Endpoint("d", "b", "db.1.x", "10.0.2.3", "db", "d"))
-    return DNSRecord.parse(answer(request.pack(), discovery, task, is_datagram=is_datagram))
+    return DNSRecord.parse(build_response(request.pack(), discovery, task, is_datagram=is_datagram))
 
 
 @pytest.mark.parametrize(
@@ -166,7 +168,7 @@ def test_an_unknown_name_is_left_to_the_dns_servers_of_the_service():
     assert ask(DNSRecord.question("db"), replace(TASK, spec=spec)).header.rcode == RCODE.REFUSED
 
 
-def test_a_long_answer_is_cut_only_to_what_the_client_takes():
+def test_a_long_response_is_cut_only_to_what_the_client_takes():
     request = DNSRecord.question("tasks.web")
     cut = ask(request, tasks=60)
     assert cut.header.tc
@@ -179,15 +181,15 @@ def test_a_long_answer_is_cut_only_to_what_the_client_takes():
 @pytest.mark.parametrize(
     "query", [b"", b"x" * 40, bytes(5) + b"\1" + bytes(6) + b"\xc0\x0c\0\1\0\1"]
 )
-def test_garbage_gets_no_answer(query):
-    assert answer(query, ServiceDiscovery(), TASK, is_datagram=True) == b""
+def test_garbage_gets_no_response(query):
+    assert build_response(query, ServiceDiscovery(), TASK, is_datagram=True) == b""
 
 
 @pytest.mark.parametrize(("version", "count"), [("1.41", 1), ("1.51", 2)])
 def test_a_new_engine_gets_all_mac_addresses_when_it_creates_a_container(version, count):
     networks = ContainerNetworks("front", (("front", "10.0.1.7"), ("back", "10.0.2.7")))
     with docker.APIClient(version=version) as client:
-        given = networks.create_arguments(client)["networking_config"]["EndpointsConfig"]
+        given = networks.build_create_arguments(client)["networking_config"]["EndpointsConfig"]
     addresses = [one["MacAddress"] for one in given.values()]
     assert addresses == ["02:42:0a:00:01:07", "02:42:0a:00:02:07"][:count]
 

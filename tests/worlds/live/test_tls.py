@@ -12,23 +12,23 @@ import pytest
 from simswarm.swarm.base.effects import Channel, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import HOUR
-from simswarm.swarm.manager.ca.bootstrap import NewSwarm
-from simswarm.swarm.node.credentials import create_swarm, create_swarm_of
+from simswarm.swarm.manager.ca.bootstrap import InitialSwarmState
+from simswarm.swarm.node.credentials import create_swarm, create_swarm_with_managers
 from simswarm.swarm.pki.certificates import (
     WORKER,
     Authority,
     Subject,
+    create_csr,
     issue,
-    new_request,
     new_serial,
 )
-from simswarm.swarm.pki.keys import key_pem, new_private_key
+from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
 from simswarm.swarm.pki.verify import identify
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.access import may_send
+from simswarm.swarm.wire.access import is_authorized_sender
 from simswarm.swarm.wire.ca import CertificateIssued, GetRoot, RootCertificate
 from simswarm.swarm.wire.dispatcher import HeartbeatReply
-from simswarm.worlds.live.framing import MAX_WORKER_BYTES, framed, hello
+from simswarm.worlds.live.framing import MAX_WORKER_BYTES, encode_frame, hello
 from tests.worlds.live.test_transport import Peer, peers
 
 NOW = time.time_ns()
@@ -42,7 +42,7 @@ async def s_client(
     arguments = ["s_client", "-connect", f"{endpoint[0]}:{endpoint[1]}", "-tls1_3", "-ign_eof"]
     if chain:
         (folder / "chain").write_bytes(chain)
-        (folder / "key").write_bytes(key_pem(key))
+        (folder / "key").write_bytes(encode_key_pem(key))
         arguments += ["-cert", "chain", "-key", "key"]
     process = await asyncio.create_subprocess_exec(
         "openssl",
@@ -80,8 +80,8 @@ def test_tls_rejects_peers_of_another_swarm(run: Any, tmp_path: Path, who: str, 
                 root = Authority(new_swarm.root_ca.certificate, new_swarm.root_ca.key)
                 subject = Subject("w1", WORKER, new_swarm.cluster_id)
                 long_ago = NOW - 91 * 24 * HOUR
-                chain = issue(root, new_request(key), subject, long_ago, new_serial(CHANCE))
-            say = framed(hello("w1", Channel.CONTROL, chain)) + framed(b"let me in")
+                chain = issue(root, create_csr(key), subject, long_ago, new_serial(CHANCE))
+            say = encode_frame(hello("w1", Channel.CONTROL, chain)) + encode_frame(b"let me in")
             said = await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
             assert why in said
             assert a.log == []
@@ -89,41 +89,45 @@ def test_tls_rejects_peers_of_another_swarm(run: Any, tmp_path: Path, who: str, 
     run(script())
 
 
-def worker(manager: Peer) -> tuple[NewSwarm, bytes, bytes]:
+def worker(manager: Peer) -> tuple[InitialSwarmState, bytes, bytes]:
     """Create the certificate and key of a worker in this manager's swarm."""
     new_swarm = manager.own.new_swarm
     assert new_swarm is not None
     root = Authority(new_swarm.root_ca.certificate, new_swarm.root_ca.key)
     key = new_private_key(CHANCE)
     subject = Subject("w1id", WORKER, new_swarm.cluster_id)
-    return new_swarm, issue(root, new_request(key), subject, NOW, new_serial(CHANCE)), key
+    return new_swarm, issue(root, create_csr(key), subject, NOW, new_serial(CHANCE)), key
 
 
-def test_crt40_a_member_gets_through_and_is_who_its_certificate_says(
+def test_crt40_a_member_connects_and_is_identified_by_its_certificate(
     run: Any, tmp_path: Path
 ) -> None:
     async def script() -> None:
         async with peers("a") as (a,):
             new_swarm, chain, key = worker(a)
             beat = codec.encode(HeartbeatReply("s", 5))
-            say = framed(hello("m9", Channel.CONTROL, chain)) + framed(beat) + b"\xff" * 4
+            say = (
+                encode_frame(hello("m9", Channel.CONTROL, chain)) + encode_frame(beat) + b"\xff" * 4
+            )
             await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
             assert await a.until(1) == [beat]
             # this swarm may be younger than the module by now
             identity = identify("m9", a.chains[0], a.own.trust, time.time_ns())
             assert identity == Identity("m9", "w1id", "worker", new_swarm.cluster_id)
             # a worker with a manager's name is a worker: what only managers say is refused
-            assert not may_send(identity, HeartbeatReply, new_swarm.cluster_id)
+            assert not is_authorized_sender(identity, HeartbeatReply, new_swarm.cluster_id)
 
     run(script())
 
 
-def test_a_worker_that_announces_more_than_workers_say_is_cut_off(run: Any, tmp_path: Path) -> None:
+def test_a_worker_that_announces_an_oversized_frame_is_disconnected(
+    run: Any, tmp_path: Path
+) -> None:
     async def script() -> None:
         async with peers("a") as (a,):
             _, chain, key = worker(a)
             too_much = (MAX_WORKER_BYTES + 1).to_bytes(4, "big")
-            say = framed(hello("w1", Channel.CONTROL, chain)) + too_much
+            say = encode_frame(hello("w1", Channel.CONTROL, chain)) + too_much
             await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
             assert a.log == [("lost", "w1", Channel.CONTROL)]
 
@@ -133,14 +137,14 @@ def test_a_worker_that_announces_more_than_workers_say_is_cut_off(run: Any, tmp_
 def test_a_certificate_is_useless_without_its_key(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         async with peers("a", "b") as (a, b):
-            say = framed(hello("b", Channel.CONTROL, b.own.chain)) + framed(b"stolen")
+            say = encode_frame(hello("b", Channel.CONTROL, b.own.chain)) + encode_frame(b"stolen")
             await s_client(tmp_path, a.transport.endpoints["a"], a.own.chain, a.own.key, say)
             assert a.frames() == []
 
     run(script())
 
 
-def test_a_joiner_asks_on_the_next_port_and_gets_nothing_but_answers(run: Any) -> None:
+def test_a_joiner_asks_on_the_next_port_and_gets_nothing_but_responses(run: Any) -> None:
     async def script() -> None:
         async with peers("a") as (a,):
             joiner = Peer("w1")
@@ -168,7 +172,7 @@ def test_a_joiner_asks_on_the_next_port_and_gets_nothing_but_answers(run: Any) -
     run(script())
 
 
-def test_an_answer_goes_to_the_connection_that_asked_whatever_names_others_say(run: Any) -> None:
+def test_a_response_goes_to_the_requesting_connection_whatever_names_others_claim(run: Any) -> None:
     async def script() -> None:
         async with peers("a", "b") as (a, b):
             strangers = [Peer("b"), Peer("b")]
@@ -192,7 +196,7 @@ def test_crt40_certificates_are_replaced_while_a_node_runs(run: Any) -> None:
         async with peers("a", "b") as (a, b):
             a.send("b", b"1")
             await b.until(1)
-            newer = create_swarm_of(("a", "b"), Entropy(5), NOW)
+            newer = create_swarm_with_managers(("a", "b"), Entropy(5), NOW)
             for peer in (a, b):
                 peer.be(newer[peer.name])
             a.send("b", b"2")

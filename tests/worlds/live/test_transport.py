@@ -16,10 +16,10 @@ from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.gossip.agent import Packet
-from simswarm.swarm.node.credentials import Credentials, create_swarm_of
+from simswarm.swarm.node.credentials import Credentials, create_swarm_with_managers
 from simswarm.swarm.wire import codec
 from simswarm.worlds.live import link
-from simswarm.worlds.live.framing import MAX_FRAME_BYTES, framed, hello
+from simswarm.worlds.live.framing import MAX_FRAME_BYTES, encode_frame, hello
 from simswarm.worlds.live.transport import Transport
 from simswarm.worlds.sim.network.faults import LinkFault
 
@@ -42,14 +42,16 @@ class Peer:
         self.own = own
         self.transport.use_certificate(own.chain, own.key, own.trust)
 
-    def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
+    def on_frame_received(
+        self, source: Address, channel: Channel, frame: bytes, chain: bytes
+    ) -> None:
         self.chains.append(chain)
         self._note("arrived", source, channel, frame)
 
-    def lost(self, target: Address, channel: Channel) -> None:
+    def on_stream_lost(self, target: Address, channel: Channel) -> None:
         self._note("lost", target, channel)
 
-    def dropped(self, target: Address, frame: bytes, why: str) -> None:
+    def on_frame_dropped(self, target: Address, frame: bytes, why: str) -> None:
         self.drops.append((target, frame, why))
 
     def _note(self, *entry: Any) -> None:
@@ -83,7 +85,7 @@ class Peer:
 async def peers(*names: str) -> AsyncIterator[list[Peer]]:
     made = [Peer(name) for name in names]
     endpoints = {peer.name: await peer.transport.open() for peer in made}
-    own = create_swarm_of(names, Entropy(1), time.time_ns())
+    own = create_swarm_with_managers(names, Entropy(1), time.time_ns())
     for peer in made:
         peer.be(own[peer.name])
         peer.transport.update_endpoints(endpoints)
@@ -107,11 +109,11 @@ def test_frames_arrive_in_order_with_their_sender(run: Any) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="hosts have a Linux kernel")
-def test_on_hosts_gossip_has_its_own_ways_and_streams_to_a_new_process_are_new(run: Any) -> None:
+def test_on_hosts_gossip_has_its_own_routes_and_a_new_process_gets_new_streams(run: Any) -> None:
     async def script() -> None:
         with socket.create_server(("", 0)) as free:
             port = free.getsockname()[1]
-        own = create_swarm_of(("a", "b"), Entropy(1), time.time_ns())
+        own = create_swarm_with_managers(("a", "b"), Entropy(1), time.time_ns())
         a, b = Peer("a", port), Peer("b", port)
         endpoints = {
             "a": await a.transport.open("127.0.0.2"),
@@ -169,7 +171,9 @@ def test_a_big_message_does_not_delay_a_heartbeat(run: Any) -> None:
     run(script())
 
 
-def test_a_full_queue_that_empties_has_room_again_and_one_frame_more_breaks_it(run: Any) -> None:
+def test_a_full_queue_that_empties_has_capacity_again_and_one_frame_more_breaks_it(
+    run: Any,
+) -> None:
     async def script() -> None:
         async with peers("a", "b") as (a, b):
             cut = (("b", LinkFault(loss=1_000_000)),)
@@ -193,7 +197,7 @@ def test_a_full_queue_that_empties_has_room_again_and_one_frame_more_breaks_it(r
     run(script())
 
 
-def test_a_peer_that_is_not_there_is_lost_and_found_again_when_it_listens(run: Any) -> None:
+def test_an_absent_peer_is_lost_and_reconnected_when_it_listens(run: Any) -> None:
     async def script() -> None:
         async with peers("a", "b") as (a, b):
             a.send("nobody", b"x")
@@ -215,7 +219,7 @@ def test_a_peer_that_is_not_there_is_lost_and_found_again_when_it_listens(run: A
     run(script())
 
 
-def test_the_end_of_an_incoming_stream_is_told(run: Any) -> None:
+def test_the_end_of_an_incoming_stream_is_reported(run: Any) -> None:
     async def script() -> None:
         async with peers("a", "b") as (a, b):
             a.send("b", b"1", HEARTBEAT)
@@ -321,11 +325,11 @@ def test_datagrams_can_be_doubled(run: Any) -> None:
         b"",
         b"GET / HTTP/1.1\r\n\r\n",
         b"\xff\xff\xff\xff",
-        framed(b""),
-        framed(b"\xc1garbage"),
-        framed(hello("c", CONSENSUS)[:-1]),
-        framed(hello("c", CONSENSUS).replace(b"\x01", b"\x09", 1)),
-        framed(hello("c", CONSENSUS)) + b"\xff\xff\xff\xff",
+        encode_frame(b""),
+        encode_frame(b"\xc1garbage"),
+        encode_frame(hello("c", CONSENSUS)[:-1]),
+        encode_frame(hello("c", CONSENSUS).replace(b"\x01", b"\x09", 1)),
+        encode_frame(hello("c", CONSENSUS)) + b"\xff\xff\xff\xff",
     ],
 )
 @pytest.mark.parametrize("by_a_member", [True, False])
@@ -353,7 +357,7 @@ def test_garbage_datagrams_are_dropped(run: Any) -> None:
         async with peers("a", "b") as (a, b):
             endpoint = b.transport.endpoints["b"]
             for data in (b"", b"x", b"\x00\x05hello", b"\xff\xff"):
-                a.transport._emit(data, endpoint)
+                a.transport._write_datagram(data, endpoint)
             a.transport.send_datagram("b", b"fine")
             assert await b.until(1) == [b"fine"]
 

@@ -1,4 +1,4 @@
-"""Stand-ins that tests of the simulated world share."""
+"""Test doubles shared by the tests of the simulated world."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ class End:
         if self.asleep:
             self.unread.append(flow)
         else:
-            flow.consumed()
+            flow.on_frame_consumed()
 
     def read_all(self):
         unread, self.unread = self.unread, []
         for flow in unread:
-            flow.consumed()
+            flow.on_frame_consumed()
 
-    def lost(self, target, channel):
+    def on_stream_lost(self, target, channel):
         self.told.append((self.env.now, "lost", target, channel))
 
     @property
@@ -67,7 +67,7 @@ class Wires:
         for name in names:
             end = self.ends[name] = End(self.env, name)
             end.port = self.network.attach(name, (zones or {}).get(name, ""), end)
-            self.network.booted(end.port)
+            self.network.on_node_booted(end.port)
 
     def __getitem__(self, name):
         return self.ends[name]
@@ -76,10 +76,10 @@ class Wires:
         self.network.send(self.ends[source].port, target, channel, frame)
 
     def crash(self, name, *, silent=False):
-        self.network.crashed(self.ends[name].port, silent=silent)
+        self.network.on_node_crashed(self.ends[name].port, silent=silent)
 
     def boot(self, name):
-        self.network.booted(self.ends[name].port)
+        self.network.on_node_booted(self.ends[name].port)
 
     def run(self, span):
         self.env.run(until=self.env.now + span)

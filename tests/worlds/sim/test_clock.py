@@ -1,4 +1,4 @@
-"""Clocks that are wrong, and timers on them."""
+"""Clocks with skew, drift and jumps, and their timers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ instants = st.integers(0, 1000 * HOUR)
 drifts = st.integers(-900_000_000, 900_000_000)
 
 
-def test_a_right_clock_shows_simulated_time():
+def test_a_correct_clock_shows_simulated_time():
     now = Clock(ClockModel()).now(5 * SECOND)
     assert (now.mono, now.wall) == (5 * SECOND, WALL_EPOCH + 5 * SECOND)
 
@@ -23,7 +23,7 @@ def test_a_right_clock_shows_simulated_time():
 @given(drifts, instants)
 def test_a_timers_instant_is_the_first_at_which_its_deadline_is_reached(drift, mono):
     clock = Clock(ClockModel(drift=drift))
-    at = clock.instant(mono)
+    at = clock.to_simulated_time(mono)
     assert clock.mono(at) >= mono
     assert at == 0 or clock.mono(at - 1) < mono
 
@@ -136,7 +136,7 @@ def test_lazy_timers_fire_exactly_as_eager_ones(script):
     expected, model = [], {}
 
     def advance(to):
-        due = sorted((bench.clock.instant(at), name) for name, at in model.items())
+        due = sorted((bench.clock.to_simulated_time(at), name) for name, at in model.items())
         for at, name in due:
             if at < to:
                 expected.append((name, max(at, bench.env.now)))

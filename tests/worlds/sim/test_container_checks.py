@@ -10,7 +10,7 @@ from simswarm import Cluster
 from simswarm.scenario.loading.load import check
 from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, Failed
 from simswarm.swarm.model.objects import STATE_NAMES
-from simswarm.worlds.sim.machine.checks.daemon import VERIFY, failure
+from simswarm.worlds.sim.machine.checks.daemon import VERIFY, find_first_failure
 from simswarm.worlds.sim.machine.checks.machine import Machine
 
 DATA = Path(__file__).resolve().parents[2] / "data" / "container-checks"
@@ -75,7 +75,7 @@ def test_check_warns_of_the_services_that_a_real_engine_refuses():
 )
 def test_an_oom_score_must_be_in_the_range_of_the_kernel(score, expected):
     config = ContainerConfig("a", "a", "t", "a", 1, options=ContainerOptions(oom_score_adj=score))
-    assert failure(VERIFY, config, Machine()) == expected
+    assert find_first_failure(VERIFY, config, Machine()) == expected
 
 
 @pytest.mark.parametrize(
@@ -141,4 +141,4 @@ def test_a_limit_of_cpus_fails_only_on_a_cluster_that_was_described():
     result = simswarm.run(scenario(service, cluster={"managers": 1, "workers": 0}))
     assert result.verdict == "fail"
     assert "as there are only 4 CPUs available" in "\n".join(result.story())
-    assert "cluster.node.cpus" in "\n".join(result.guess_lines())
+    assert "cluster.node.cpus" in "\n".join(result.assumption_lines())

@@ -11,7 +11,7 @@ from simswarm.worlds.sim.digest import (
     INTERVAL,
     Digest,
     StepRecord,
-    differing_interval,
+    find_divergence_interval,
     first_difference,
 )
 
@@ -60,7 +60,7 @@ def test_asking_for_the_digest_does_not_change_it(count):
 @given(st.integers(1, 3000), st.integers(1, 3000))
 def test_checkpoints_lead_to_the_interval_of_the_first_difference(count, at):
     one, other = chain(count).checkpoints, chain(count, different_at=at).checkpoints
-    interval = differing_interval(one, other)
+    interval = find_divergence_interval(one, other)
     if at > len(one) * INTERVAL:
         assert interval is None
     else:

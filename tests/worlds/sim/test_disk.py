@@ -1,4 +1,4 @@
-"""Files: durable only after an fsync, and what a crash may take."""
+"""Simulated files are durable only after an fsync; a crash may lose unsynced writes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Bench:
         source = sampler(fsync or Fixed(MILLISECOND))
         self.disk = Disk(self.env, Draws(Entropy(seed)), source, self)
 
-    def written(self, write, error):
+    def on_write_completed(self, write, error):
         self.told.append((self.env.now, write.token, error))
 
     def write(self, *records, file="wal", mode=APPEND):
@@ -181,7 +181,7 @@ def test_a_failed_fsync_fails_every_later_write_of_the_file_until_the_next_boot(
     assert bench.records()[-1] == b"d"
 
 
-def test_a_full_disk_refuses_what_needs_room():
+def test_a_full_disk_refuses_writes_that_need_space():
     bench = Bench()
     bench.disk.fault = DiskFault(full=True)
     bench.write(b"a")
@@ -220,8 +220,8 @@ def test_a_crash_within_a_batch_of_reports_ends_them():
     bench = Bench()
 
     class Fatal(Bench):
-        def written(self, write, error):
-            super().written(write, error)
+        def on_write_completed(self, write, error):
+            super().on_write_completed(write, error)
             if write.token == 2:
                 self.disk.crash("nothing")
 

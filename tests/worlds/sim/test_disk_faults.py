@@ -1,4 +1,4 @@
-"""Every fault of a disk does what it says, measured; and what is off costs no draw."""
+"""Each disk fault has its specified effect, and a disabled fault consumes no randomness."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Bench:
         if fault is not None:
             self.disk.fault = fault
 
-    def written(self, write, error):
+    def on_write_completed(self, write, error):
         self.told[write.token] = error
 
     def write(self, *records, file="wal", mode=APPEND):
@@ -79,7 +79,7 @@ def test_a_sound_disk_takes_no_draw_for_faults():
     assert bench.draws.count == 0
 
 
-def test_a_fault_that_is_over_is_over():
+def test_an_ended_fault_has_no_effect():
     bench = Bench(fault=DiskFault(failing=1_000_000, slow=SECOND))
     bench.disk.fault = DiskFault()
     assert bench.write(b"x") is None
@@ -87,7 +87,7 @@ def test_a_fault_that_is_over_is_over():
 
 
 @pytest.mark.parametrize("share", [20_000, 300_000, 1_000_000])
-def test_so_many_fsyncs_fail(share):
+def test_the_configured_share_of_fsyncs_fails(share):
     bench = Bench(fault=DiskFault(failing=share))
     errors = [bench.write(b"x", file=f"f{number}") for number in range(8000)]
     failed = [error for error in errors if error is not None]
@@ -119,7 +119,7 @@ def test_a_drawn_slowness_lies_in_its_range_and_fills_it():
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_damage_is_always_found_for_no_crash_explains_it(seed):
+def test_damage_is_always_detected_because_it_cannot_look_like_a_torn_write(seed):
     bench = Bench(seed)
     for record in numbered(100):
         bench.write(record, file="wal/1")
@@ -141,7 +141,7 @@ def test_damage_hits_its_share_and_never_the_last_record():
     assert bench.disk.damage(1_000_000, ["wal"])[-1] == "wal, record 1999"
 
 
-def test_damage_finds_nothing_where_no_record_stands_before_another():
+def test_damage_has_no_effect_on_a_file_with_at_most_one_record():
     bench = Bench()
     bench.write(b"only")
     assert bench.disk.damage(1_000_000, [""]) == []

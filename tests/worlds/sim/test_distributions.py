@@ -1,4 +1,4 @@
-"""Distributions: integers in, durations out, the same everywhere."""
+"""Distributions map random integers to durations, identically on every platform."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from simswarm.worlds.sim.distributions import (
     Fixed,
     Quantiles,
     Uniform,
+    build_uniform_distribution,
     sampler,
-    span_around,
 )
 
 spans = st.integers(1, 100 * SECOND)
@@ -85,7 +85,7 @@ def test_the_normal_table_is_the_normal_distribution():
 
 
 def test_tables_and_draws_are_pinned():
-    """Another value here means other runs for the same seed: raise the engine number."""
+    """Another value here means other runs for the same seed: raise the model version."""
     quantile, exponential = sampler(Quantiles(250_000, 1_000_000)), sampler(Exponential(1_000_000))
     assert [quantile.at(n * U32 // 8) for n in range(8)] == [
         35184, 125958, 167255, 206764, 250000, 302276, 373678, 496193,
@@ -97,15 +97,15 @@ def test_tables_and_draws_are_pinned():
 
 def test_probabilities_are_parts_per_million():
     draws = Draws(Entropy(3))
-    assert not any(draws.happens(0) for _ in range(100))
-    assert all(draws.happens(1_000_000) for _ in range(100))
-    assert 900 < sum(draws.happens(100_000) for _ in range(10_000)) < 1_100
+    assert not any(draws.draw_bool(0) for _ in range(100))
+    assert all(draws.draw_bool(1_000_000) for _ in range(100))
+    assert 900 < sum(draws.draw_bool(100_000) for _ in range(10_000)) < 1_100
 
 
 def test_a_deviation_never_goes_below_zero():
-    assert span_around(5, 0) == Fixed(5)
-    assert span_around(80, 60) == Uniform(20, 140)
-    assert span_around(5, 8) == Uniform(0, 13)
+    assert build_uniform_distribution(5, 0) == Fixed(5)
+    assert build_uniform_distribution(80, 60) == Uniform(20, 140)
+    assert build_uniform_distribution(5, 8) == Uniform(0, 13)
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The driver: inputs in order, effects after the step, what pauses and crashes do."""
+"""The simulated driver: the order of inputs and effects, pauses, and crashes."""
 
 from __future__ import annotations
 
@@ -139,11 +139,11 @@ class _Letter:
     source = SimpleNamespace(name="nowhere", chain=b"")
     verified_peer = NOT_VERIFIED
 
-    def consumed(self) -> None:
+    def on_frame_consumed(self) -> None:
         pass
 
 
-def test_a_crash_drops_what_was_held():
+def test_a_crash_drops_held_effects():
     def go(node):
         node.tell("b", "1", after=node.out.write("log", WriteMode.APPEND, (b"x",), "raft"))
 
@@ -157,20 +157,20 @@ def test_a_crash_drops_what_was_held():
     assert world.hosts["a"].node.disk["log"].endswith(b"x")  # killed: the kernel wrote it
 
 
-def test_a_failed_write_drops_what_waited_for_it():
+def test_a_failed_write_drops_the_waiting_effects():
     def go(node):
         node.tell("b", "1", after=node.out.write("log", WriteMode.APPEND, (b"x",), "raft"))
         node.tell("b", "2")
 
     world = world_of("a", "b", plans={"go": go})
-    world.fault_disk("a", DiskFault(error=True))
+    world.set_disk_fault("a", DiskFault(error=True))
     _poke(world, "a", "go")
     run(world)
     assert world.hosts["b"].node.words() == ["2"]
     assert world.hosts["a"].node.inputs(Written) == [Written(1, "log: Input/output error", "raft")]
 
 
-def test_a_crash_forgets_timers_and_the_next_boot_has_other_chances():
+def test_a_crash_clears_timers_and_a_reboot_reseeds_the_rng():
     world = world_of("a", plans={"boot": lambda node: node.timer("late", SECOND)})
     run(world, SECOND // 2)
     first = world.hosts["a"].node
@@ -186,7 +186,7 @@ def test_a_crash_forgets_timers_and_the_next_boot_has_other_chances():
     assert again.entropy.integer(0, 10**9) == draws[0]
 
 
-def test_a_paused_node_gets_its_inputs_in_order_when_it_goes_on():
+def test_a_paused_node_gets_its_inputs_in_order_when_it_resumes():
     world = world_of("a", "b", plans={
         "boot": lambda node: node.timer("tick", SECOND) if node.config.name == "b" else None,
         "x": lambda node: node.tell("b", "y"),
@@ -205,7 +205,7 @@ def test_a_paused_node_gets_its_inputs_in_order_when_it_goes_on():
     assert kinds(world)[-2:] == ["process.pause", "process.resume"]
 
 
-def test_a_timer_that_was_set_again_while_its_firing_waited_is_not_given_twice():
+def test_a_timer_that_was_set_again_while_its_firing_waited_is_not_delivered_twice():
     world = world_of("a", "b", plans={
         "boot": lambda node: node.timer("election", SECOND),
         "beat": lambda node: node.timer("election", 10 * SECOND),
@@ -248,7 +248,7 @@ def test_steps_take_their_service_time_and_effects_come_after_it():
     assert arrivals == [cost + LATENCY, 2 * cost + LATENCY, 3 * cost + LATENCY]
 
 
-def test_a_pause_within_a_step_delays_its_effects_until_the_node_goes_on():
+def test_a_pause_within_a_step_delays_its_effects_until_the_node_resumes():
     cost = 10 * MILLISECOND
     world = world_of("a", "b", service_time=cost, plans={"x": lambda node: node.tell("b", "y")})
     _poke(world, "a", "x")
@@ -273,7 +273,7 @@ def test_a_crash_within_a_step_drops_its_effects():
     assert world.hosts["b"].node.words() == []
 
 
-def test_halt_ends_the_node_as_a_killed_process_and_what_follows_is_not_done():
+def test_halt_ends_the_node_like_a_kill_and_skips_later_effects():
     def go(node):
         node.tell("b", "before")
         node.out.halt("going on would be wrong")
@@ -290,7 +290,7 @@ def test_halt_ends_the_node_as_a_killed_process_and_what_follows_is_not_done():
     assert world.trace[-1].get("reason") == "going on would be wrong"
 
 
-def test_the_outcome_of_a_command_that_was_cancelled_while_the_node_was_paused_is_not_given():
+def test_the_outcome_of_a_command_that_was_cancelled_while_the_node_was_paused_is_not_delivered():
     def go(node):
         node.command = node.out.run_engine(PullImage("web", "t"), "task")
         node.timer("regret", SECOND)
@@ -329,7 +329,7 @@ def test_a_node_may_send_to_itself():
 
 def test_a_shutdown_is_an_input():
     world = world_of("a", plans={"shutdown": lambda node: node.out.halt("shutdown")})
-    world.hosts["a"].give(Shutdown())
+    world.hosts["a"].deliver_input(Shutdown())
     run(world)
     assert not world.hosts["a"].up
 
@@ -362,8 +362,8 @@ def test_an_error_in_a_node_says_where_it_happened():
 def test_a_change_of_drift_moves_timers_that_are_set():
     world = world_of("a", plans={"boot": lambda node: node.timer("tick", 2 * SECOND)})
     run(world, SECOND)
-    world.fault_clock("a", drift=1_000_000_000, jump=-5 * SECOND)
+    world.inject_clock_fault("a", drift=1_000_000_000, jump=-5 * SECOND)
     run(world, SECOND)
     ((now, _),) = world.hosts["a"].node.given
     assert now.mono == 2 * SECOND
-    assert now.wall - world.wall_origin == SECOND + SECOND // 2 - 5 * SECOND
+    assert now.wall - world.wall_clock_epoch == SECOND + SECOND // 2 - 5 * SECOND

@@ -1,14 +1,14 @@
-"""The simulated container engine: images, lanes, health, ends."""
+"""The simulated container engine: images, command queues, health checks, and exits."""
 
 from __future__ import annotations
 
 import pytest
 
 from simswarm.swarm.base.engine import (
-    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
-    ContainerPrinted,
+    ContainerHealthPending,
+    ContainerLogBatch,
     ContainerUnhealthy,
     CreateContainer,
     Done,
@@ -23,11 +23,11 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.engine import LOOKUP_TIME, REMOVE_TIME, Engine
-from simswarm.worlds.sim.machine.health import first_health_result
+from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import (
     CREATE_TIME,
     CannotCreate,
@@ -54,7 +54,7 @@ class Bench:
         for name, behaviour in images.items():
             self.images.set(name, behaviour)
         self.engine = Engine(
-            self.env, Registry(self.images), Entropy(seed), self, rules=rules_of(engine)
+            self.env, Registry(self.images), Entropy(seed), self, rules=get_version_rules(engine)
         )
         self.results = {}
         self.when = {}
@@ -64,25 +64,25 @@ class Bench:
         self.listens = []
         self.last = 0
 
-    def engine_result(self, id, outcome):
+    def on_engine_result(self, id, outcome):
         self.results[id] = outcome
         self.when[id] = self.env.now
         self.order.append(outcome)
 
-    def engine_event(self, occurrence):
+    def on_engine_event(self, occurrence):
         self.events.append((self.env.now, occurrence))
         self.order.append(occurrence)
 
     def wall(self, t):
         return DAY + t
 
-    def engine_acted(self, action, config, exit_code):
+    def record_engine_action(self, action, config, exit_code):
         self.acts.append((action, config.task, exit_code))
 
-    def engine_health(self, config, *, healthy):
+    def record_health_result(self, config, *, healthy):
         self.acts.append(("healthy" if healthy else "unhealthy", config.task, None))
 
-    def engine_listening(self, config, *, listening):
+    def record_listening_state(self, config, *, listening):
         self.listens.append((self.env.now, listening))
 
     def run(self, command):
@@ -128,7 +128,7 @@ def test_an_unknown_image_takes_two_seconds_to_pull_and_half_a_second_to_start()
     assert bench.acts == [("create", "t1", None), ("start", "t1", None)]
 
 
-def test_a_second_pull_is_quick_and_one_under_way_is_shared():
+def test_a_second_pull_is_quick_and_one_in_progress_is_shared():
     bench = Bench()
     first, second = bench.run(PullImage("web", "t1")), 0
     bench.wait(SECOND)
@@ -210,7 +210,7 @@ def test_a_stop_within_the_grace_period_ends_with_0_else_with_sigkill_and_137():
     assert len(bench.events) == 2
 
 
-def test_a_container_that_exits_tells_its_code_once():
+def test_a_container_that_exits_reports_its_code_once():
     bench = Bench(batch=ImageBehaviour(exit=Exit(Fixed(3 * SECOND), 4)))
     container = bench.started("t1", "batch")
     assert [occurrence for _, occurrence in bench.events] == [ContainerDied(container, "t1", 4)]
@@ -225,7 +225,7 @@ def test_a_container_can_be_made_to_exit():
     assert bench.events == [(bench.env.now, ContainerDied(container, "t1", 7))]
 
 
-def test_what_cannot_start_fails_with_127_and_does_not_die():
+def test_a_container_that_cannot_start_fails_with_127_without_a_die_event():
     bench = Bench(bad=ImageBehaviour(start=CannotStart()))
     container = bench.created("t1", "bad")
     outcome = bench.done(StartContainer(container, "t1"))
@@ -279,7 +279,7 @@ def test_an_image_brings_a_check_of_its_own_unless_the_service_says_none():
         (HealthCheck(("CMD", "x"), interval=5 * SECOND, retries=2, start_period=12 * SECOND), 20),
     ],
 )
-def test_what_never_is_healthy_fails_after_its_retries_and_runs_on(check, after):
+def test_a_container_that_is_never_healthy_fails_after_its_retries_and_keeps_running(check, after):
     bench = Bench(web=ImageBehaviour(healthy=NeverHealthy()))
     container = bench.created(health=check)
     began = bench.env.now
@@ -289,7 +289,7 @@ def test_what_never_is_healthy_fails_after_its_retries_and_runs_on(check, after)
     assert bench.when[start] == began + 500 * MILLISECOND + after * SECOND
     assert bench.engine.containers[container].running
     assert bench.acts[-1] == ("unhealthy", "t1", None)
-    assert bench.events == [(began + 500 * MILLISECOND, ContainerAwaitsHealth(container, "t1", 1))]
+    assert bench.events == [(began + 500 * MILLISECOND, ContainerHealthPending(container, "t1", 1))]
 
 
 def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
@@ -301,12 +301,12 @@ def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
     bench.wait()
     assert start not in bench.results
     assert [occurrence for _, occurrence in bench.events] == [
-        ContainerAwaitsHealth(container, "t1", 1),
+        ContainerHealthPending(container, "t1", 1),
         ContainerUnhealthy(container, "t1"),
     ]
 
 
-def test_a_container_that_dies_while_starting_is_told_after_the_starts_outcome():
+def test_a_container_that_dies_while_starting_is_reported_after_the_starts_outcome():
     behaviour = ImageBehaviour(healthy=Fixed(5 * SECOND), exit=Exit(Fixed(SECOND), 3))
     bench = Bench(web=behaviour)
     container = bench.created()
@@ -314,7 +314,7 @@ def test_a_container_that_dies_while_starting_is_told_after_the_starts_outcome()
     bench.run(StartContainer(container, "t1"))
     bench.wait()
     assert bench.order == [
-        ContainerAwaitsHealth(container, "t1", 1),
+        ContainerHealthPending(container, "t1", 1),
         Failed("task: non-zero exit (3)", exit_code=3),
         ContainerDied(container, "t1", 3),
     ]
@@ -369,7 +369,7 @@ def test_a_queued_command_that_is_cancelled_is_never_begun():
     assert container in bench.engine.containers
 
 
-def test_removing_what_runs_kills_it():
+def test_removing_a_running_container_kills_it():
     bench = Bench()
     container = bench.started()
     assert bench.done(RemoveContainer(container, "t1")) == Done(container=container)
@@ -472,7 +472,7 @@ def test_durations_are_drawn_for_each_container_by_name_not_by_order():
     assert all(other[task] == span for task, span in one.items())
 
 
-def test_a_new_behaviour_holds_for_what_starts_from_now_on():
+def test_a_new_behavior_applies_to_containers_that_start_later():
     bench = Bench()
     first, second = bench.started("t1"), bench.created("t2")
     bench.images.set("web", ImageBehaviour(exit=Exit(Fixed(SECOND), 1)))
@@ -483,8 +483,8 @@ def test_a_new_behaviour_holds_for_what_starts_from_now_on():
 
 def test_a_node_that_reacts_to_an_outcome_by_a_command_is_served_once():
     class Eager(Bench):
-        def engine_result(self, id, outcome):
-            super().engine_result(id, outcome)
+        def on_engine_result(self, id, outcome):
+            super().on_engine_result(id, outcome)
             if isinstance(self.order[-1], Done) and len(self.results) < 3:
                 self.run(PullImage("web", "t1"))
 
@@ -497,7 +497,7 @@ def test_a_node_that_reacts_to_an_outcome_by_a_command_is_served_once():
 @pytest.mark.parametrize(
     ("start_period", "lives"), [(0, False), (15, False), (16, True), (60, True)]
 )
-def test_who_is_not_healthy_before_its_retries_are_used_up_is_unhealthy(start_period, lives):
+def test_a_container_that_exhausts_its_retries_is_unhealthy(start_period, lives):
     # checks at 5 s, 10 s … fail until 30 s; three in a row outside the start period are too many
     check = HealthCheck(("CMD", "ready"), 5 * SECOND, retries=3, start_period=start_period * SECOND)
     bench = Bench(web=ImageBehaviour(healthy=Fixed(30 * SECOND)))
@@ -527,7 +527,7 @@ def test_who_is_not_healthy_before_its_retries_are_used_up_is_unhealthy(start_pe
 def test_newer_engines_check_more_often_in_the_start_period(engine, start_period, ready, expected):
     check = HealthCheck(("CMD", "x"), 60 * SECOND, retries=2, start_period=start_period * SECOND)
     begins = None if ready is None else ready * SECOND
-    delay, healthy = first_health_result(check, begins, rules_of(engine))
+    delay, healthy = predict_first_health_result(check, begins, get_version_rules(engine))
     assert (delay / SECOND, healthy) == expected
 
 
@@ -538,23 +538,26 @@ def test_the_start_interval_is_that_of_the_service(engine, expected):
     check = HealthCheck(
         ("CMD", "x"), 60 * SECOND, start_period=40 * SECOND, start_interval=2 * SECOND
     )
-    assert first_health_result(check, 0, rules_of(engine)) == (expected * SECOND, True)
+    assert predict_first_health_result(check, 0, get_version_rules(engine)) == (
+        expected * SECOND,
+        True,
+    )
 
 
 def printed(bench):
     """Return the log lines that the engine has reported so far."""
-    events = [event for _, event in bench.events if isinstance(event, ContainerPrinted)]
+    events = [event for _, event in bench.events if isinstance(event, ContainerLogBatch)]
     return [line.text for event in events for line in event.lines]
 
 
-def test_a_container_prints_what_it_goes_through():
+def test_a_container_logs_its_lifecycle():
     bench = Bench(web=ImageBehaviour(healthy=Fixed(SECOND)))
     container = bench.started(health=HealthCheck(("CMD", "ready")))
     bench.done(StopContainer(container, "t1", GRACE))
     assert isinstance(bench.done(ReadLog(container, "t1", 1)), Done)
     said = ["started", "health check passed", "SIGTERM received, stopping", "done"]
     assert printed(bench) == said
-    (lines,) = [event.lines for _, event in bench.events if isinstance(event, ContainerPrinted)]
+    (lines,) = [event.lines for _, event in bench.events if isinstance(event, ContainerLogBatch)]
     assert lines[1].at - lines[0].at == 30 * SECOND
     assert lines[0].at > DAY, "by the node's own clock"
     bench.events.clear()
@@ -576,7 +579,7 @@ def test_a_killed_container_logs_nothing_and_a_failing_one_its_exit_code():
     assert printed(bench)[2:] == ["started", "fatal: exit code 3"]
 
 
-def test_a_followed_log_goes_on_until_the_container_ends():
+def test_a_followed_log_continues_until_the_container_ends():
     bench = Bench()
     container = bench.created()
     follow = bench.run(ReadLog(container, "t1", 1, tail=0, follow=True))

@@ -7,8 +7,8 @@ from itertools import product
 import pytest
 
 from simswarm.swarm.base.engine import (
-    ContainerAwaitsHealth,
     ContainerDied,
+    ContainerHealthPending,
     ContainerUnhealthy,
     Done,
     Failed,
@@ -18,10 +18,10 @@ from simswarm.swarm.base.engine import (
     StopContainer,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.machine.engine import LOOKUP_TIME
-from simswarm.worlds.sim.machine.health import first_health_result
+from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from tests.worlds.sim.test_engine import GRACE, Bench
 
@@ -170,13 +170,13 @@ def test_a_server_that_is_finishing_does_not_begin_to_listen():
 
 @pytest.mark.parametrize("health", [None, CHECK])
 @pytest.mark.parametrize("after", [None, 2500 * MILLISECOND])
-def test_a_program_that_misses_what_it_needs_exits_with_one(after, health):
+def test_a_program_with_a_missing_dependency_exits_with_1(after, health):
     server = Server(health=health, program={"finds": False, "after": after})
     server.wait()
     container = server.container
     assert container.ended - container.started == (after or 0) + LOOKUP_TIME
     assert (server.listening, server.health) == ([], (None, None))
-    awaits = [ContainerAwaitsHealth(container.id, "t1", 1)] if health else []
+    awaits = [ContainerHealthPending(container.id, "t1", 1)] if health else []
     assert [event for _, event in server.events] == [*awaits, ContainerDied(container.id, "t1", 1)]
 
 
@@ -184,7 +184,7 @@ def test_a_program_that_misses_what_it_needs_exits_with_one(after, health):
 @pytest.mark.parametrize(
     ("after", "listens", "health"), [(1, 2, (2, None)), (2.5, 2.5, (3, None)), (9, 9, (None, 3))]
 )
-def test_a_program_is_not_ready_before_it_has_what_it_needs(after, listens, health, depends):
+def test_a_program_is_not_ready_before_its_dependencies_are(after, listens, health, depends):
     server = Server(health=CHECK, program={"after": int(after * SECOND), "depends": depends})
     server.wait(20 * SECOND)
     assert (server.listening, server.health) == ([(listens, True)], health)
@@ -199,7 +199,7 @@ def test_probes_that_all_pass_agree_with_the_calculated_result():
         image = ImageBehaviour(listen=None if listen is None else Fixed(listen))
         server = Server(image, check, {"depends": True}, engine=engine)
         server.wait(60 * SECOND)
-        delay, healthy = first_health_result(check, listen, rules_of(engine))
+        delay, healthy = predict_first_health_result(check, listen, get_version_rules(engine))
         assert server.health == ((delay / SECOND, None) if healthy else (None, delay / SECOND))
 
 
@@ -226,7 +226,7 @@ def test_a_healthy_container_turns_unhealthy_after_its_retries(others, unhealthy
     server.wait()
     assert server.health == (2, unhealthy)
     assert [event for _, event in server.events] == [
-        ContainerAwaitsHealth(server.container.id, "t1", 1),
+        ContainerHealthPending(server.container.id, "t1", 1),
         ContainerUnhealthy(server.container.id, "t1"),
     ]
     assert [line.text for line in server.container.log()][1:] == [

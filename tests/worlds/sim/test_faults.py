@@ -1,4 +1,4 @@
-"""The book of network faults: who is concerned, how faults add up, what healing ends."""
+"""The registry of network faults: affected nodes, combined faults, and healing."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_partitions_overlap_and_heal_one_by_one():
     assert cut(book) == set()
 
 
-def test_healing_nodes_ends_what_concerns_them_now_but_not_later_faults():
+def test_healing_nodes_ends_their_current_faults_but_not_later_ones():
     book = NetworkFaults()
     book.partition([["a"], ["b"], ["c"]])
     book.heal_nodes(["a"])
@@ -57,7 +57,7 @@ def test_healing_nodes_ends_what_concerns_them_now_but_not_later_faults():
     assert cut(book) == both_ways("bc", "ac")
 
 
-def test_healing_groups_ends_what_is_between_them():
+def test_healing_groups_ends_the_faults_between_them():
     book = NetworkFaults()
     book.partition([["a"], ["b"], ["c"]])
     book.heal_groups([["a"], ["b"]])

@@ -195,7 +195,7 @@ def test_callbacks_and_events_of_one_instant_happen_in_order_of_scheduling():
     assert seen == ["first", "second", "third"]
 
 
-def test_what_is_due_at_the_end_of_a_run_is_left_for_the_next():
+def test_events_due_at_the_end_of_a_run_are_left_for_the_next():
     env, seen = SimEnvironment(), []
     env.call_at(10, seen.append, "ten")
     env.run(until=10)

@@ -1,4 +1,4 @@
-"""Every fault of a link does what it says, measured on what arrives and when."""
+"""Each link fault has its specified effect on the delivery and timing of messages."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_reordered_messages_come_after_later_ones():
     assert abs(late / COUNT - 0.1) < 0.02
 
 
-def test_bandwidth_lets_so_many_bytes_a_second_through():
+def test_bandwidth_limits_the_bytes_per_second():
     wires = Wires("a", "b")
     wires.network.faults.shape(["a"], ["b"], LinkFault(bandwidth=10_000), oneway=True)
     for _ in range(50):
@@ -107,7 +107,7 @@ def test_one_way_leaves_the_other_way_alone():
     assert wires["a"].frames == [b"back"]
 
 
-def test_both_ways_concerns_both():
+def test_a_two_way_fault_affects_both_directions():
     wires, _ = fed(LinkFault(loss=1_000_000), count=10, oneway=False)
     wires.send("b", "a", b"back", DATAGRAM)
     wires.run(SECOND)
@@ -145,7 +145,7 @@ def test_losses_without_bursts_are_mostly_alone():
 
 
 @pytest.mark.parametrize("channel", [CONTROL, CONSENSUS, DATAGRAM])
-def test_a_link_that_holds_gives_everything_back_in_order_when_it_is_over(channel):
+def test_a_holding_link_delivers_everything_in_order_when_the_fault_ends(channel):
     wires = Wires("a", "b")
     wires.send("a", "b", b"0", channel)
     wires.run(SECOND)
@@ -161,7 +161,7 @@ def test_a_link_that_holds_gives_everything_back_in_order_when_it_is_over(channe
     assert wires["b"].frames == [b"0", b"1", b"2", b"3", b"4"]
 
 
-def test_what_a_crashed_sender_had_on_a_holding_link_is_dropped():
+def test_held_messages_of_a_crashed_sender_are_dropped():
     wires = Wires("a", "b")
     id = wires.network.faults.shape(["a"], ["b"], LinkFault(hold=True), oneway=True)
     wires.send("a", "b", b"x")
@@ -173,7 +173,7 @@ def test_what_a_crashed_sender_had_on_a_holding_link_is_dropped():
     assert wires["b"].frames == [b"y"]
 
 
-def test_a_link_that_holds_and_is_cut_gives_back_when_both_are_over():
+def test_a_link_that_holds_and_is_cut_delivers_when_both_faults_end():
     wires = Wires("a", "b")
     hold = wires.network.faults.shape(["a"], ["b"], LinkFault(hold=True), oneway=True)
     wires.send("a", "b", b"1")
@@ -205,7 +205,7 @@ def test_large_messages_block_their_stream_and_small_ones_pass_elsewhere():
     assert wires["a"].lost_peers == [("b", CONSENSUS)]
 
 
-def test_a_blocked_stream_goes_on_when_large_messages_pass_again():
+def test_a_blocked_stream_continues_when_large_messages_pass_again():
     wires = Wires("a", "b")
     id = wires.network.faults.shape(["a"], ["b"], LinkFault(mtu=100), oneway=True)
     for frame in (bytes(101), b"behind"):
@@ -229,7 +229,7 @@ def test_a_kind_of_message_vanishes_and_others_pass_it():
     assert wires["a"].told == []
 
 
-def test_dropped_messages_leave_room_in_the_stream():
+def test_dropped_messages_free_capacity_in_the_stream():
     wires = Wires("a", "b")
     wires.network.faults.shape(["a"], ["b"], LinkFault(drop=("Heartbeat",)), oneway=True)
     beat = codec.encode(Heartbeat("n", "s"))
@@ -256,7 +256,7 @@ def test_rarer_faults_add_up_like_the_others():
 # ── connections ─────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_reset_loses_what_is_under_way_and_both_ends_learn_of_it():
+def test_a_reset_drops_frames_in_flight_and_notifies_both_ends():
     wires = Wires("a", "b")
     wires.send("a", "b", b"1")
     wires.send("b", "a", b"2")
@@ -291,7 +291,7 @@ def test_there_may_be_no_connection_to_reset():
     assert Wires("a", "b").network.reset("a", "b", half_open=False) == 0
 
 
-def test_a_world_records_what_is_rarer_about_a_link_and_a_reset():
+def test_a_world_records_rare_link_faults_and_resets():
     world = gossiping()
     world.set_link("m1", ["m2"], LinkFault(burst=3, loss=1000, drop=("Heartbeat",)))
     assert world.trace[-1].get("burst") == 3

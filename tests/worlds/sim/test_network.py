@@ -189,7 +189,7 @@ def test_a_one_way_cut_leaves_the_other_direction():
     assert wires["a"].lost_peers == [("b", CONTROL)]
 
 
-def test_who_is_in_no_group_talks_to_everybody():
+def test_a_node_in_no_partition_group_reaches_all_nodes():
     wires = Wires("a", "b", "c")
     wires.network.faults.partition([["a"], ["b"]])
     for source, target in [("a", "c"), ("c", "a"), ("b", "c"), ("c", "b"), ("a", "b")]:
@@ -234,7 +234,7 @@ def test_both_directions_of_a_channel_are_one_connection():
     assert wires["b"].lost_peers == [("a", CONTROL)]
 
 
-def test_a_powerless_host_is_silent_until_frames_time_out():
+def test_a_powered_off_host_is_silent_until_frames_time_out():
     wires = Wires("a", "b")
     wires.send("a", "b", b"x")
     wires.run(SECOND)
@@ -277,7 +277,7 @@ def test_frames_for_an_earlier_process_are_answered_by_a_reset():
     assert wires["b"].frames == [b"x", b"z"]
 
 
-def test_frames_that_waited_for_a_powerless_host_are_reset_when_it_is_back():
+def test_frames_that_waited_for_a_powered_off_host_are_reset_when_it_is_back():
     wires = Wires("a", "b")
     wires.send("a", "b", b"x")
     wires.run(SECOND)
@@ -343,7 +343,7 @@ def test_a_session_that_timed_out_is_followed_by_a_connection_to_the_next_proces
 
 
 @pytest.mark.parametrize("asked_on", [CONTROL, Channel.CALLS])
-def test_an_answer_to_a_restarted_process_is_not_lost_with_frames_for_the_earlier_one(asked_on):
+def test_a_response_to_a_restarted_process_is_not_lost_with_frames_for_the_earlier_one(asked_on):
     wires = Wires("a", "b")
     wires.send("a", "b", b"x")
     wires.run(SECOND)
@@ -360,7 +360,7 @@ def test_an_answer_to_a_restarted_process_is_not_lost_with_frames_for_the_earlie
     assert wires["a"].lost_peers == [("b", CONTROL)]
 
 
-def test_the_first_answer_of_a_channel_does_not_use_the_connection_to_an_earlier_process():
+def test_the_first_response_of_a_channel_does_not_use_the_connection_to_an_earlier_process():
     wires = Wires("a", "b")
     wires.send("a", "b", b"x", Channel.HEARTBEAT)
     wires.run(SECOND)
@@ -374,7 +374,7 @@ def test_the_first_answer_of_a_channel_does_not_use_the_connection_to_an_earlier
     assert wires["a"].lost_peers == [("b", Channel.HEARTBEAT)]
 
 
-def test_an_answer_to_a_process_that_was_awaited_is_not_lost_with_what_waited_for_it():
+def test_a_response_to_an_awaited_process_is_not_lost_with_the_frames_that_waited_for_it():
     wires = Wires("a", "b")
     wires.crash("b", silent=True)
     wires.send("a", "b", b"early")
@@ -388,7 +388,7 @@ def test_an_answer_to_a_process_that_was_awaited_is_not_lost_with_what_waited_fo
     assert wires["a"].told == []
 
 
-def test_a_reset_is_told_once_though_a_close_is_on_its_way_too():
+def test_a_reset_is_reported_once_though_a_close_is_on_its_way_too():
     wires = Wires("a", "b", profile=links(latency=Uniform(LATENCY, 50 * LATENCY)), seed=11)
     for _ in range(20):
         wires.send("a", "b", b"x")
@@ -401,7 +401,7 @@ def test_a_reset_is_told_once_though_a_close_is_on_its_way_too():
         wires.boot("b")
 
 
-def test_what_a_dead_sender_held_never_arrives():
+def test_frames_held_by_a_dead_sender_never_arrive():
     wires = Wires("a", "b")
     fault = wires.network.faults.partition([["a"], ["b"]])
     wires.send("a", "b", b"x")
@@ -431,7 +431,7 @@ def test_one_frame_over_the_limit_breaks_the_stream_at_both_ends():
     assert wires["b"].lost_peers == [("a", CONTROL)]
 
 
-def test_a_full_stream_that_is_read_has_room_again():
+def test_a_full_stream_that_is_read_has_capacity_again():
     wires = Wires("a", "b")
     wires["b"].asleep = True
     for _ in range(2):
@@ -523,7 +523,7 @@ def test_nodes_of_different_zones_use_the_link_between_zones():
     assert times == [LATENCY, 2 * MILLISECOND, LATENCY]
 
 
-def test_traffic_on_one_link_does_not_shift_the_chances_of_another():
+def test_traffic_on_one_link_does_not_shift_the_random_stream_of_another():
     def arrivals(*, noisy):
         wires = Wires("a", "b", "c", profile=flaky())
         for frame in numbered(100):
@@ -538,7 +538,7 @@ def test_traffic_on_one_link_does_not_shift_the_chances_of_another():
     assert arrivals(noisy=True) == arrivals(noisy=False)
 
 
-def test_every_direction_of_every_link_has_chances_of_its_own():
+def test_every_direction_of_every_link_has_its_own_random_stream():
     wires = Wires("a", "b", "c", profile=lan())
     for source, target in ("ab", "ba", "ac", "bc"):
         wires.send(source, target, b"x")
@@ -546,7 +546,7 @@ def test_every_direction_of_every_link_has_chances_of_its_own():
     assert len({at for name in "abc" for at, _, _ in wires[name].got}) == 4
 
 
-def test_another_profile_holds_from_now_on():
+def test_a_new_profile_applies_from_then_on():
     wires = Wires("a", "b")
     wires.send("a", "b", b"x")
     wires.run(SECOND)

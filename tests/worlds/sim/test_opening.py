@@ -10,7 +10,7 @@ import json
 import pytest
 
 import simswarm
-from simswarm.report.knowledge import Knowledge
+from simswarm.report.knowledge import TaskListings
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
@@ -73,7 +73,7 @@ def test_raft_opens_a_connection_only_to_a_process_that_it_has_lost():
     assert arrival(lost, cut(lost), Channel.CONSENSUS, 100) == 1000
 
 
-def test_the_answer_to_a_rebooted_node_does_not_wait_behind_an_earlier_syn():
+def test_the_response_to_a_rebooted_node_does_not_wait_behind_an_earlier_syn():
     wires = Wires("a", "b")
     wires.crash("b", silent=True)
     wires.send("a", "b", b"reconnect", GOSSIP)
@@ -87,7 +87,7 @@ def test_the_answer_to_a_rebooted_node_does_not_wait_behind_an_earlier_syn():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_after_a_long_cut_the_syn_leaves_with_the_answer_to_arp(seed):
+def test_after_a_long_cut_the_syn_leaves_with_the_response_to_arp(seed):
     assert 7500 < after_a_minute(Wires("a", "b", seed=seed), cut) <= 8500
 
 
@@ -119,10 +119,10 @@ until: 53s
 def has_all_names_back(seed):
     """True if w2 has had each name at some time in the 2.5 s after the heal."""
     records = simswarm.run(CUT_OFF, seed=seed).records
-    tasks = Knowledge([json.loads(record.line()) for record in records]).tasks.values()
+    tasks = TaskListings([json.loads(record.line()) for record in records]).tasks.values()
     names = [task.listed["w2"] for task in tasks if task.node != "w2"]
     assert len(names) == 5
-    return all(one.covers(50) or any(50 <= t <= 52.5 for t in one.starts) for one in names)
+    return all(name.covers(50) or any(50 <= t <= 52.5 for t in name.starts) for name in names)
 
 
 @pytest.mark.slow

@@ -47,7 +47,7 @@ def test_a_script_gives_the_output_and_code_of_a_real_shell(script):
         "trap 'exit 0' EXIT; false",
     ],
 )
-def test_anything_else_is_unknown_rather_than_guessed(script):
+def test_anything_else_is_unknown_rather_than_assumed(script):
     with pytest.raises(UnknownCommand):
         interpret(script)
 

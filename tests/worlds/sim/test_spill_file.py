@@ -1,4 +1,4 @@
-"""Records of a disk are the same, whether they lie in memory or not."""
+"""A disk's records are the same whether they are in memory or spilled to a file."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ written = st.lists(st.lists(st.tuples(SIZES, st.integers(0, 255)), max_size=3), 
 
 
 @given(written, written)
-def test_records_are_what_was_added(one, other):
+def test_added_records_read_back(one, other):
     """Two files of one disk, written in turns."""
     common = SpillFile()
     files, expected = (Records(common), Records(common)), ([], [])
@@ -34,11 +34,11 @@ def test_records_are_what_was_added(one, other):
         assert [file[number] for number in range(len(file))] == wanted
 
 
-def test_without_room_they_stay_in_memory(monkeypatch: pytest.MonkeyPatch):
+def test_without_disk_space_records_stay_in_memory(monkeypatch: pytest.MonkeyPatch):
     def refuse() -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(spill_file, "_new_file", refuse)
+    monkeypatch.setattr(spill_file, "_create_temporary_file", refuse)
     records = [b"a" * LARGE, b"b"]
     assert list(Records(SpillFile(), records)) == records
 
@@ -46,13 +46,13 @@ def test_without_room_they_stay_in_memory(monkeypatch: pytest.MonkeyPatch):
 def test_a_file_in_a_cycle_of_garbage_is_closed_without_a_warning(monkeypatch):
     warned = []
     monkeypatch.setattr(sys, "unraisablehook", warned.append)
-    file = spill_file._new_file()  # the collector finalizes older objects first
-    monkeypatch.setattr(spill_file, "_new_file", [file].pop)
+    file = spill_file._create_temporary_file()  # the collector finalizes older objects first
+    monkeypatch.setattr(spill_file, "_create_temporary_file", [file].pop)
     disk = SpillFile()
     disk.store(bytes(LARGE))
     cycle = [disk]
     cycle.append(cycle)
-    monkeypatch.setattr(spill_file, "_new_file", None)
+    monkeypatch.setattr(spill_file, "_create_temporary_file", None)
     del file, disk, cycle
     gc.collect()
     assert warned == []

@@ -1,11 +1,11 @@
-"""A long trace leaves the memory, and reads as before."""
+"""A long trace is spilled to disk, and reads back unchanged."""
 
 from __future__ import annotations
 
 import tracemalloc
 
 import simswarm
-from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.base.trace import create_trace_record
 from simswarm.worlds.sim import trace_store
 
 
@@ -27,7 +27,7 @@ def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
     tracemalloc.start()
     for _ in range(6):
         for t in range(trace_store.BLOCK):
-            store.append(record_of(t, "m1", "event", (("text", f"number {t}"),)))
+            store.append(create_trace_record(t, "m1", "event", (("text", f"number {t}"),)))
         used.append(tracemalloc.get_traced_memory()[0])
     tracemalloc.stop()
     assert used[-1] < 2 * used[0]

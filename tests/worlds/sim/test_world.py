@@ -1,4 +1,4 @@
-"""The world: the same seed, the same run, however it is looked at; verbs and their records."""
+"""The simulated world: determinism regardless of observation, and its actions and their records."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import GetCluster, Removed
-from simswarm.worlds.sim.digest import differing_interval, first_difference
+from simswarm.worlds.sim.digest import find_divergence_interval, first_difference
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import flaky, lan, perfect
@@ -120,7 +120,7 @@ def test_trace_level_and_observers_change_neither_digest():
     assert watcher.seen["record"] == len(watched.trace)
 
 
-def test_an_observation_more_does_not_change_the_digest():
+def test_an_extra_observation_does_not_change_the_digest():
     class Chatty(Gossip):
         def react(self, given):
             super().react(given)
@@ -151,7 +151,7 @@ def test_the_first_step_that_differs_is_found():
         return world
 
     one, other = run(seed_of_m3=False), run(seed_of_m3=True)
-    interval = differing_interval(one.checkpoints, other.checkpoints)
+    interval = find_divergence_interval(one.checkpoints, other.checkpoints)
     assert interval is not None
     one, other = (run(different, record_steps=interval) for different in (False, True))
     number = first_difference(one.recorded_steps, other.recorded_steps)
@@ -245,15 +245,15 @@ def test_faults_are_recorded_with_the_affected_nodes():
     world.heal_nodes(["m1"])
     world.heal_groups([["m1"], ["m2"]])
     assert world.heal(noise)
-    world.fault_disk("m2", DiskFault(slow=SECOND))
+    world.set_disk_fault("m2", DiskFault(slow=SECOND))
     assert last(world)[0::2] == (
         "disk.fault", {"targets": ("m2",), "slow": SECOND, "full": False, "error": False},
     )  # fmt: skip
-    world.fault_clock("m2", skew=SECOND)
+    world.inject_clock_fault("m2", skew=SECOND)
     assert last(world)[0] == "clock.fault"
 
 
-def test_what_is_up_is_not_booted_and_what_is_down_not_crashed():
+def test_booting_a_running_node_or_crashing_a_stopped_one_does_nothing():
     world = gossiping()
     assert not world.restart("m1")
     assert not world.resume("m1")
@@ -288,7 +288,7 @@ def test_impossible_links_are_refused(link):
 
 def test_a_name_is_given_once_and_is_the_address():
     world = gossiping()
-    with pytest.raises(InvalidSpec, match="m1 exists already"):
+    with pytest.raises(InvalidSpec, match="m1 already exists"):
         world.add(config("m1"))
     with pytest.raises(InvalidSpec, match="address of m9 must be its name"):
         world.add(replace(config("m9"), address="other:2377"))
@@ -306,7 +306,7 @@ def test_a_damaged_disk_is_what_the_next_boot_finds():
     assert world.hosts["m1"].node.disk["log"] != clean["log"]
 
 
-def test_another_profile_holds_for_network_and_disks():
+def test_a_new_profile_applies_to_network_and_disks():
     slow, quick = gossiping(profile=perfect()), gossiping(profile=perfect())
     slow.use_profile(lan())
     for world in (slow, quick):
@@ -387,7 +387,7 @@ def test_a_call_to_a_node_that_is_down_or_goes_down_ends_with_none():
     assert replies == [None, None]
 
 
-def test_a_call_that_is_given_up_is_not_answered():
+def test_an_abandoned_call_gets_no_response():
     world, replies = clerks(), []
     id = world.call("now", GetCluster(), replies.append, 20 * SECOND)
     other = world.call("never", GetCluster(), replies.append, 20 * SECOND)

@@ -1,4 +1,4 @@
-"""A real swarm in the simulated world: it forms, works, survives, and always the same way."""
+"""A simulated swarm forms, runs services and survives faults, deterministically."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_a_worker_that_dies_is_replaced_after_its_heartbeats_and_the_restart_del
     assert (back.kind, back.get("to")) == ("node.state", "ready")
 
 
-def test_a_new_leader_takes_over_and_nothing_that_was_said_is_lost():
+def test_a_new_leader_takes_over_and_nothing_acknowledged_is_lost():
     world = swarm()
     create_service(world)
     world.run(UP + 10 * SECOND)
@@ -94,7 +94,7 @@ def test_slicing_a_run_changes_nothing():
     assert sliced.trace == whole.trace
 
 
-def test_another_seed_is_another_run_and_the_trace_level_is_none():
+def test_the_seed_changes_the_run_and_the_trace_level_does_not():
     world, _ = busy()
     assert busy(seed=2)[0].digest != world.digest
     full, _ = busy(level="full")

@@ -1,4 +1,4 @@
-"""Persist before send: what waits for which write."""
+"""Persist before send: effects wait for the writes that they depend on."""
 
 from __future__ import annotations
 
@@ -15,33 +15,33 @@ def send(number, target="b", channel=Channel.CONTROL, after=0):
 
 def test_an_effect_waits_for_its_write_and_others_of_its_stream_behind_it():
     holding = WriteBarrier()
-    holding.writing(1)
+    holding.on_write_started(1)
     first, second = send(1, after=1), send(2)
     other = send(3, channel=Channel.HEARTBEAT)
-    assert holding.holds(first)
-    assert holding.holds(second)
-    assert not holding.holds(other)
+    assert holding.hold_if_blocked(first)
+    assert holding.hold_if_blocked(second)
+    assert not holding.hold_if_blocked(other)
     assert holding.release(1, failed=False) == [first, second]
     assert not holding.held
-    assert not holding.holds(send(4, after=1))
+    assert not holding.hold_if_blocked(send(4, after=1))
 
 
-def test_a_failed_write_drops_what_waited_for_it_and_lets_the_rest_go():
+def test_a_failed_write_drops_the_waiting_effects_and_releases_the_rest():
     holding = WriteBarrier()
-    holding.writing(1)
-    holding.holds(send(1, after=1))
+    holding.on_write_started(1)
+    holding.hold_if_blocked(send(1, after=1))
     rest = send(2)
-    holding.holds(rest)
+    holding.hold_if_blocked(rest)
     assert holding.release(1, failed=True) == [rest]
 
 
-def test_answers_of_one_call_stay_in_order():
+def test_responses_of_one_call_stay_in_order():
     holding = WriteBarrier()
-    holding.writing(1)
+    holding.on_write_started(1)
     first, second, other = Reply(7, b"a", False, 1), Reply(7, b"b"), Reply(8, b"c")
-    assert holding.holds(first)
-    assert holding.holds(second)
-    assert not holding.holds(other)
+    assert holding.hold_if_blocked(first)
+    assert holding.hold_if_blocked(second)
+    assert not holding.hold_if_blocked(other)
     assert holding.release(1, failed=False) == [first, second]
 
 
@@ -52,7 +52,7 @@ def test_answers_of_one_call_stay_in_order():
 def test_streams_stay_in_order_and_nothing_leaves_before_its_write(asked, settling):
     holding = WriteBarrier()
     for token in settling:
-        holding.writing(token)
+        holding.on_write_started(token)
     durable, left = {0}, []
 
     def leave(effect):
@@ -61,7 +61,7 @@ def test_streams_stay_in_order_and_nothing_leaves_before_its_write(asked, settli
 
     effects = [send(n, target, after=after) for n, (target, after) in enumerate(asked)]
     for effect in effects:
-        if not holding.holds(effect):
+        if not holding.hold_if_blocked(effect):
             leave(effect)
     for token in settling:
         durable.add(token)

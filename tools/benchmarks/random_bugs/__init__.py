@@ -1,4 +1,4 @@
-"""Measures the hunts of a swarm with bugs that nobody chose.
+"""Measures how many randomly generated bugs in the swarm's code `simswarm hunt` detects.
 
     source ──changes──> sample ──planting──> changed function ──trials──> journal ──page──> results/
 

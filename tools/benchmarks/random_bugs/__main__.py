@@ -1,7 +1,7 @@
 """Measures how many random changes to the swarm its hunts find.
 
     python -m tools.benchmarks.random_bugs hunt DIR [--commit HEAD] [-j 2]
-        hunt each change of the published sample; continues after an interruption
+        hunt each change of the published sample; resumes after an interruption
     python -m tools.benchmarks.random_bugs hunt DIR --sample training --size 70 --budget 8
         the sample to study when you improve checks and generators
     python -m tools.benchmarks.random_bugs hunt DIR --sample found
@@ -13,8 +13,8 @@
     python -m tools.benchmarks.random_bugs page BEFORE AFTER
         write results/detection-power.{md,csv}; each unseen change needs a kind in unseen.toml
 
-Only committed code is measured. The published sample says something about unknown bugs only as long
-as nobody has improved the hunt with it.
+Only committed code is measured. The published sample predicts the detection of unknown bugs only
+as long as it has not been used to improve the hunt.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def main(arguments: Sequence[str]) -> int:
         return 1
     except KeyboardInterrupt:
         if options.exports is None:  # the process in the export gets Ctrl-C, too
-            print("random_bugs: stopped; the same command continues", file=sys.stderr)
+            print("random_bugs: interrupted; run the same command to resume", file=sys.stderr)
         return 130
     return 0
 
@@ -80,7 +80,7 @@ def _resolve(revision: str) -> str:
     command = ["git", "rev-parse", "--verify", "--quiet", f"{revision}^{{commit}}"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise FailedPrecondition(f"git knows no commit '{revision}' in {ROOT}")
+        raise FailedPrecondition(f"commit '{revision}' was not found in {ROOT}")
     return done.stdout.strip()
 
 
@@ -108,17 +108,17 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", required=True)
     hunt, listed, show, pages = map(commands.add_parser, ("hunt", "list", "show", "page"))
     for command in (hunt, listed, show):
-        command.add_argument("folder", type=Path, help="has the journal")
-    hunt.add_argument("--commit", default="HEAD", help="the code and the hunts to measure")
-    hunt.add_argument("--drawn-from", default=DRAWN_FROM, help="the commit that gives the sample")
+        command.add_argument("folder", type=Path, help="the directory of the journal")
+    hunt.add_argument("--commit", default="HEAD", help="the commit to measure")
+    hunt.add_argument("--drawn-from", default=DRAWN_FROM, help="the commit to draw the sample from")
     hunt.add_argument("--sample", choices=(*SAMPLES, FOUND), default=SAMPLES[0])
     hunt.add_argument("--size", type=int, default=152, help="the number of changes")
     hunt.add_argument("--budget", type=float, default=30.0, help="CPU seconds for each change")
-    hunt.add_argument("-j", "--jobs", type=int, default=1, help="processes")
+    hunt.add_argument("-j", "--jobs", type=int, default=1, help="number of worker processes")
     listed.add_argument("--verdict", choices=get_args(Verdict))
-    show.add_argument("key", help="as `list` prints it")
-    pages.add_argument("before", type=Path, help="the folder of the earlier measurement")
-    pages.add_argument("after", type=Path, help="the folder of the later one")
+    show.add_argument("key", help="the key of a change, as printed by `list`")
+    pages.add_argument("before", type=Path, help="the directory of the earlier measurement")
+    pages.add_argument("after", type=Path, help="the directory of the later measurement")
     pages.add_argument("--out", type=Path, default=ROOT / "results")
     return parser
 

@@ -42,7 +42,7 @@ class Change:
     before: str
     after: str
     ordinal: int = 0
-    """Tells apart changes that agree in all of the above."""
+    """A number that distinguishes changes whose other fields are equal."""
 
     @property
     def key(self) -> str:

@@ -1,4 +1,4 @@
-"""Prints a measurement for somebody who studies the changes that were missed."""
+"""Formats a measurement of random bugs for the terminal, to help investigate the missed ones."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def first_difference(measurement: Measurement, key: str, root: Path) -> str:
     """
     trial = measurement.trials.get(key)
     if trial is None or not trial.differing:
-        raise FailedPrecondition(f"'{key}' is no unseen change: see `list --verdict unseen`")
+        raise FailedPrecondition(f"'{key}' is not an unseen change: see `list --verdict unseen`")
     hunt, seed = trial.differing[0]
     sites = located([change for change in measurement.changes if change.key == key], root)
     hunts, planter = prepared(root, sites)

@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from simswarm.runner.journal import Journal, locked_folder
+from simswarm.runner.journal import Journal, lock_directory
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs.changes import Change, Site, draw, locate, sites_under
 from tools.benchmarks.random_bugs.planting import Planter
@@ -66,10 +66,10 @@ class Measurement:
 
 
 def read(folder: Path) -> Measurement:
-    """Read the journal in a folder, which may be unfinished.
+    """Read the journal in a directory. The measurement may be unfinished.
 
     Raises:
-        FailedPrecondition: the correct code wasn't hunted there yet.
+        FailedPrecondition: the journal has no baseline hunts of the correct code yet.
     """
     path = Journal(folder).path
     lines = path.read_bytes().split(b"\n")[:-1] if path.exists() else []
@@ -81,23 +81,23 @@ def read(folder: Path) -> Measurement:
 
 
 def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> None:
-    """Hunt the changes that the journal in `folder` lacks.
+    """Hunt the changes that are missing from the journal in `folder`.
 
     Args:
         plan: what to measure.
         root: the copy of the repository from which simswarm was imported.
         origin: a copy of the commit from which the sample is drawn.
-        folder: has the journal.
+        folder: the directory of the journal.
         jobs: the number of processes.
     """
-    with locked_folder(folder):
+    with lock_directory(folder):
         journal = Journal(folder)
         try:
             started = journal.open(asdict(plan))
         except FailedPrecondition:
             raise FailedPrecondition(
                 f"{folder} has a damaged journal, or one of another commit, sample or budget: "
-                "choose another folder"
+                "choose another directory"
             ) from None
         population = [site.change for site in sites_under(origin)]
         changes = select_changes(population, plan)
@@ -140,7 +140,7 @@ def located(changes: Sequence[Change], root: Path) -> dict[str, Site]:
 
 
 def prepared(root: Path, sites: Mapping[str, Site]) -> tuple[Hunts, Planter]:
-    """Import all that the hunts need, so that no child has to."""
+    """Import everything that the hunts need, so that the forked children don't have to."""
     for site in sites.values():
         name = site.change.file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
         importlib.import_module(f"simswarm.swarm.{name}")

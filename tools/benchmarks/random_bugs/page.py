@@ -22,7 +22,7 @@ NAME = "detection-power"
 KINDS = Path(__file__).with_name("unseen.toml")
 COMMAND = "python -m tools.benchmarks.random_bugs"
 CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
-    ("**not reached**: no hunt executes the place", lambda t: t.verdict == "not reached"),
+    ("**not reached**: no hunt executes the changed code", lambda t: t.verdict == "not reached"),
     ("**without effect**: every trace stays the same", lambda t: t.verdict == "without effect"),
     ("**unseen**: a trace differs, and nothing fails", lambda t: t.verdict == "unseen"),
     ("**found**", lambda t: t.verdict == "found"),
@@ -34,7 +34,7 @@ CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
 
 @dataclass(frozen=True)
 class Kind:
-    """A kind of bug that the hunt doesn't see, as a person has judged."""
+    """A manually assigned category of bugs that the hunt doesn't detect."""
 
     name: str
     why: str
@@ -67,7 +67,10 @@ def write(before: Measurement, after: Measurement, known: Sequence[Kind], folder
     """
     if problems := _problems(before, after, known):
         raise FailedPrecondition("\n".join(problems))
-    every = [Pair(one, before.trials[one.key], after.trials[one.key]) for one in after.changes]
+    every = [
+        Pair(change, before.trials[change.key], after.trials[change.key])
+        for change in after.changes
+    ]
     pairs = [pair for pair in every if "gone" not in (pair.before.verdict, pair.after.verdict)]
     lines = [
         *_head(before, after, pairs),
@@ -100,7 +103,7 @@ def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> lis
     return [
         "# Detection power",
         "",
-        f"How many bugs that nobody chose does `simswarm hunt` find? {len(pairs)} random changes "
+        f"How many randomly generated bugs does `simswarm hunt` find? {len(pairs)} random changes "
         "to manager, agent, node and gossip were planted one at a time, and each was hunted for "
         f"{after.plan.budget:g} CPU seconds. {written_by(f'{COMMAND} page')}.",
         "",
@@ -108,8 +111,8 @@ def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> lis
         f"- *After* is {_described(after)}.",
         "",
         *_table(["found, of", "before", "after"], [["all changes", *shares]]),
-        "The intervals are exact ones for 95 %. Every change that isn't found counts as missed, "
-        "although some of those changes are harmless.",
+        "The intervals are exact 95 % confidence intervals. Every change that isn't found counts "
+        "as missed, although some of those changes are harmless.",
         "",
     ]
 
@@ -168,8 +171,9 @@ def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
     lines = [
         "## The unseen changes",
         "",
-        "These are unseen at the later commit. Their kinds are our own judgement, which the shares "
-        "above don't use. *Harmless* means that the changed swarm is as correct as the original.",
+        "These are unseen at the later commit. We classified them by hand; the shares above don't "
+        "depend on this classification. *Harmless* means that the changed swarm is as correct as "
+        "the original.",
         "",
     ]
     for kind in sorted(known, key=lambda kind: -len(kind.changes)):
@@ -194,7 +198,7 @@ def _method(before: Measurement, after: Measurement, gone: int) -> list[str]:
         f"The sample `{plan.sample}` has {plan.size} of the {after.population:,} changes that the "
         f"tool can make at commit `{plan.drawn_from[:8]}`: "
         f"{', '.join(f'{name} ({count})' for name, count in operators)}. "
-        f"Left out because their code is gone: {gone}. The tool leaves alone texts, "
+        f"Excluded because their code no longer exists: {gone}. The tool skips strings, "
         "assertions, code outside functions, and code that only writes the trace. "
         "The checks were improved with another sample, which shares no statement with this one.",
         "",

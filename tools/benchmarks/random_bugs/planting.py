@@ -1,6 +1,7 @@
-"""Puts changes into the functions of a running process. There is no way back: use a forked child.
+"""Patches code changes into the functions of a running process.
 
-A function keeps its identity and gets new code, so tables that hold the function see the change.
+A patch can't be undone, so apply it in a forked child. A function keeps its identity and gets new
+code, so tables that refer to the function also use the change.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _PROBE = "_note_reached"
 
 
 class Planter:
-    """The imported functions of the files in a folder."""
+    """Patches the imported functions that are defined in a directory."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -28,7 +29,7 @@ class Planter:
         ]
 
     def plant(self, site: Site) -> None:
-        """Make a change."""
+        """Apply a change to the function that contains it."""
         self._recompile([site], lambda node: site.replacement if node is site.node else node)
 
     def probe(self, sites: Mapping[str, Site]) -> set[str]:

@@ -1,7 +1,8 @@
-"""Hunts the correct code once, and then each change with the same seeds.
+"""Runs baseline hunts of the correct code, then hunts each code change with the same seeds.
 
-The hunts of the correct code fix the seeds that fit into the budget. A run is deterministic, so a
-seed that never executes the changed place would repeat the correct run: it is charged, not run.
+The baseline determines the seeds that fit into the budget. Runs are deterministic, so a seed that
+never executes the changed code would repeat the baseline run. Such a seed is skipped, but its time
+is charged to the budget.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ from typing import Literal
 import msgspec
 
 from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
-from simswarm.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.target import SwarmTarget
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
@@ -80,11 +81,13 @@ class Hunts:
 
     def __init__(self, root: Path) -> None:
         files = sorted((root / "scenarios" / "hunting").glob("*.yaml"))
-        self.swarms = {file.stem: Swarm(lock(load_scenario(file))) for file in files}
+        self.swarms = {
+            file.stem: SwarmTarget(format_locked_scenario(load_scenario(file))) for file in files
+        }
         self._drawn: dict[tuple[str, int], Scenario] = {}
 
     def turns(self) -> Iterator[tuple[str, int]]:
-        """Return hunts and seeds without end."""
+        """Yield an endless sequence of hunts and seeds."""
         return ((hunt, seed) for seed in itertools.count(1) for hunt in self.swarms)
 
     def scenario(self, hunt: str, seed: int) -> Scenario:
@@ -150,12 +153,12 @@ def trial(key: str, hunts: Hunts, correct: Sequence[Baseline]) -> Trial:
 
 
 def limit_memory() -> None:
-    """Let this process get a `MemoryError` before it harms the machine."""
+    """Limit this process's memory, so that a runaway hunt raises `MemoryError`."""
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
 
 
 class _Hang(BaseException):
-    """Passes the handlers that turn exceptions into failures."""
+    """Aborts a hanging hunt. As a `BaseException`, it bypasses the runner's exception handlers."""
 
 
 def _interrupt(signum: int, frame: FrameType | None) -> None:

@@ -1,23 +1,23 @@
 ------------------------------- MODULE RaftTrace -------------------------------
-(* Is a recorded run a behaviour of SwarmRaft?                                  *)
-(*                                                                              *)
-(* RunTrace (written by `simswarm trace --tla DIR`) holds the run's events, in  *)
-(* order. Each names one action of SwarmRaft with all of its parameters; this   *)
-(* specification takes that action or none. So there is one behaviour at most,  *)
-(* and TLC either follows it to the end or stops ("Deadlock reached") at        *)
-(* event `at`, which is no step of Raft.                                        *)
-(*                                                                              *)
-(* An event with `see` ends a step of the member: what was seen of it then must *)
-(* be what the specification has. With `tail`, its log from an index on is      *)
-(* compared entry by entry.                                                     *)
-(*                                                                              *)
-(* The first event, `begin`, is where the run is taken up: the swarm has formed, *)
-(* all have the same log, and nothing is under way. Before that managers came,  *)
-(* and SwarmRaft's voters are always the same.                                  *)
-(*                                                                              *)
-(* The network is told when to lose a message: after the last event that needs  *)
-(* it. What nobody received is never sent. That keeps the states small, and     *)
-(* allows nothing that the network may not do anyway.                           *)
+(* Checks that a recorded run is a behavior of SwarmRaft.                        *)
+(*                                                                               *)
+(* RunTrace (written by `simswarm trace --tla DIR`) lists the run's events in    *)
+(* order. Each event names one action of SwarmRaft with all its parameters, and  *)
+(* only that action may be taken. There is thus at most one behavior. TLC either *)
+(* follows it to the end, or stops ("Deadlock reached") at event `at`, which is  *)
+(* not a valid Raft step.                                                        *)
+(*                                                                               *)
+(* An event with `see` ends a member's step: the recorded state must then equal  *)
+(* the state in the specification. With `tail`, a suffix of the member's log is  *)
+(* also compared, entry by entry.                                                *)
+(*                                                                               *)
+(* The first event, `begin`, sets the initial state: the swarm has formed, all   *)
+(* logs are equal, and no message is in flight. The trace can't start earlier,   *)
+(* because managers were still joining and SwarmRaft has a fixed set of voters.  *)
+(*                                                                               *)
+(* Each message is dropped after the last event that needs it, and messages that *)
+(* were never received are not sent. This keeps the states small, and adds no    *)
+(* behavior that a lossy network doesn't already have.                           *)
 EXTENDS SwarmRaft, RunTrace
 
 VARIABLE at             \* the event that comes next
@@ -25,7 +25,7 @@ VARIABLE at             \* the event that comes next
 e == Events[at]
 Has(name) == name \in DOMAIN e
 
-Same(l) == \* the recorded tail, if there is one, is that of the log
+Same(l) == \* the recorded tail, if any, matches the log
     Has("tail") =>
         /\ Len(l) = e.tail[1] - 1 + Len(e.tail[2])
         /\ SubSeq(l, e.tail[1], Len(l)) = e.tail[2]
@@ -36,8 +36,8 @@ Seen ==
         /\ e.see = <<term'[i], vote'[i], role'[i], commit'[i], Len(log'[i]), LastTerm(log'[i])>>
         /\ Same(log'[i])
 
-(* A grant or an acknowledgement rests on an entry that the trace doesn't name: *)
-(* it is found among what waits.                                                *)
+(* The trace doesn't name the entry that a grant or an acknowledgement depends  *)
+(* on, so that entry is looked up among the queued messages.                    *)
 Waiting == {held \in out[e.i] : held.m = e.m}
 
 OnDisk == [term |-> e.d.term, vote |-> e.d.vote, log |-> SubSeq(chosen, 1, e.d.base) \o e.d.log]
@@ -77,7 +77,7 @@ Step ==
       [] e.a = "synced" -> Synced(e.i)
       [] e.a = "crash" -> Crash(e.i)
       [] e.a = "restart" -> Restart(e.i, OnDisk, e.d.snap, e.c)
-      [] e.a = "stutter" -> UNCHANGED vars       \* nothing happened that is a step of Raft
+      [] e.a = "stutter" -> UNCHANGED vars       \* no Raft action occurred
       [] OTHER -> FALSE
 
 TraceInit == Init /\ at = 1
@@ -92,6 +92,6 @@ TraceNext ==
 
 TraceSpec == TraceInit /\ [][TraceNext]_<<vars, at>>
 
-(* There is one behaviour, so a state is known by its place in it. *)
+(* There is only one behavior, so the event number identifies a state. *)
 Place == at
 ================================================================================

@@ -1,34 +1,34 @@
 ------------------------------- MODULE SwarmRaft -------------------------------
-(* Raft as simswarm's managers run it: elections, replication, commit, disks    *)
-(* that are slower than their owners, crash and restart, snapshots.             *)
+(* Raft as simswarm's managers implement it: elections, replication, commit,    *)
+(* asynchronous disk writes, crash and restart, and snapshots.                  *)
 (*                                                                              *)
-(* A member acts on what it has in memory (term, vote, log); what it has given  *)
-(* to its disk (pending) becomes durable (disk) later, in order. A message      *)
-(* that promises something waits in `out` until what it rests on is durable.    *)
-(* The network (net) is a set: messages may be lost, doubled and reordered.     *)
+(* A member acts on its in-memory state (term, vote, log). The writes that it   *)
+(* has issued (pending) become durable (disk) later, in order. A vote or an     *)
+(* acknowledgement waits in `out` until the data that it depends on is durable. *)
+(* The network (net) is a set: messages may be lost, duplicated and reordered.  *)
 (*                                                                              *)
 (*   Campaign -> Say(vote) -> Send ~~> Adopt, Grant -> Send ~~> Count -> Lead   *)
 (*   Propose -> Say(append) -> Send ~~> Merge -> Send ~~> Acknowledged -> Commit*)
 (*   Give -> Synced            Crash -> Restart with a prefix of what was given *)
 (*                                                                              *)
-(* The voters are the same all the time. What changes neither term, vote, log   *)
-(* nor commit index is no step: pre-votes, reads, leases, flow control.         *)
+(* The set of voters is fixed. Mechanisms that don't change the term, vote, log *)
+(* or commit index are not modeled: pre-votes, reads, leases and flow control.  *)
 EXTENDS Integers, Sequences, FiniteSets
 
 CONSTANTS Server,       \* the voters
-          None          \* nobody
+          None          \* no member
 
 VARIABLES term,         \* by member: its current term
           vote,         \* whom it voted for in this term, or None
           role,         \* "down", "follower", "precandidate", "candidate", "leader"
           log,          \* its whole log: a sequence of entries <<term, value>>
-          commit,       \* up to where it knows the log to be committed
+          commit,       \* its commit index
           votes,        \* of a candidate: whose votes it has counted
-          match,        \* of a leader: up to where each member acknowledged
+          match,        \* of a leader: the match index of each member
           disk,         \* what is durable: [term, vote, log]
-          pending,      \* writes under way, in order
+          pending,      \* writes in progress, in order
           out,          \* messages that wait to be sent
-          net,          \* messages under way
+          net,          \* messages in flight
           chosen,       \* history: the longest log that was ever committed
           elected       \* history: who led which term
 
@@ -53,7 +53,7 @@ Up(i) == role[i] # "down"
 (*   grant                                                                   *)
 (*   append  p, pt, e, c   entries e follow entry p of term pt; commit index *)
 (*   ack     n        the log agrees with the leader's up to n               *)
-(*   beat    c        commit index, as far as it is known to be there        *)
+(*   beat    c        commit index, at most the follower's match index       *)
 (*   snap    n, nt    the state after the committed entry n of term nt       *)
 (*   word             anything else: it only carries its sender's term       *)
 
@@ -61,7 +61,7 @@ Held(m, entry) == [m |-> m, rests |-> entry]    \* `rests`: the entry that must 
 Nothing == <<>>
 
 --------------------------------------------------------------------------------
-(* A disk: what is left of writes. A write w has                              *)
+(* A disk is the result of its writes. A write w has                          *)
 (*   base, bt  a snapshot after entry `base` of term `bt`; base = 0: none     *)
 (*   f, e      entries, the first of them at index f                          *)
 (*   h         <<>>, or <<term, vote>>                                        *)
@@ -80,15 +80,15 @@ AfterWrite(d, w) ==
 RECURSIVE AfterWrites(_, _)
 AfterWrites(d, w) == IF w = <<>> THEN d ELSE AfterWrites(AfterWrite(d, Head(w)), Tail(w))
 
-(* A snapshot of what is committed is a file of its own. Where the log doesn't *)
-(* go on behind it, it stands for all of it.                                   *)
+(* A snapshot of committed entries is stored in a separate file. If the log     *)
+(* doesn't continue after the snapshot, the snapshot replaces the entire log.   *)
 Behind(l, n) ==
     IF n = 0 \/ (n <= Len(l) /\ TermAt(l, n) = TermAt(chosen, n)) THEN l
     ELSE SubSeq(chosen, 1, n)
 
-(* A crash leaves a prefix of what was given to the disk: some writes, and     *)
-(* perhaps the beginning of the next one (entries come before term and vote).  *)
-(* The newest snapshot found is that after entry n.                            *)
+(* A crash preserves a prefix of the issued writes: some complete writes, and   *)
+(* possibly part of the next (entries are written before the term and vote).    *)
+(* The newest snapshot on disk covers the entries up to n.                      *)
 Remains(i, d, n) ==
     /\ n <= commit[i]
     /\ \E k \in 0 .. Len(pending[i]) :
@@ -120,7 +120,7 @@ Init ==
 --------------------------------------------------------------------------------
 (* Elections *)
 
-Ask(i) ==       \* would I be elected? Nobody's term changes
+Ask(i) ==       \* pre-vote: no member's term changes
     /\ role[i] \in {"follower", "precandidate", "candidate"}
     /\ role' = [role EXCEPT ![i] = "precandidate"]
     /\ UNCHANGED <<term, vote, log, commit, volatile, durability, out, net, history>>
@@ -234,8 +234,8 @@ Acknowledged(i, m) ==
     /\ match' = [match EXCEPT ![i][m.s] = Larger(@, m.n)]
     /\ UNCHANGED <<term, vote, role, log, commit, votes, durability, out, net, history>>
 
-(* Who holds entry n: whoever acknowledged it, and the leader itself once its  *)
-(* own disk does.                                                              *)
+(* The members that store entry n: those that acknowledged it, and the leader   *)
+(* once the entry is durable on its own disk.                                   *)
 Holders(i, n) == {j \in Server : IF j = i THEN Holds(disk[i].log, n, log[i][n])
                                  ELSE match[i][j] >= n}
 
@@ -273,9 +273,9 @@ Say(i, m) ==
     /\ out' = [out EXCEPT ![i] = @ \cup {Held(m, Nothing)}]
     /\ UNCHANGED <<term, vote, role, log, commit, volatile, durability, net, history>>
 
-(* A vote must be durable, or a later term that makes it impossible to give it  *)
-(* once more; so must the last entry that is acknowledged, and with it all      *)
-(* before.                                                                      *)
+(* Before a vote is sent, it must be durable, or a later term must be durable,    *)
+(* which also prevents a second vote. Before an acknowledgement is sent, the last *)
+(* acknowledged entry, and thus all earlier entries, must be durable.             *)
 MaySend(i, held) ==
     LET m == held.m
         Voted(whom) == disk[i].term > m.t \/ (disk[i].term = m.t /\ disk[i].vote = whom)
@@ -327,9 +327,9 @@ Crash(i) ==
     /\ votes' = [votes EXCEPT ![i] = {}]
     /\ UNCHANGED <<term, vote, log, commit, match, durability, net, history>>
 
-(* The disk is found as d, with a snapshot after entry n (0: none). Entries of  *)
-(* a term that the disk has not kept prove that term; nothing was said in it    *)
-(* yet, so no vote was given in it.                                             *)
+(* Restart from the disk state d, with a snapshot up to entry n (0: none). If   *)
+(* the log has entries of a term that was not persisted, the member adopts that *)
+(* term. It has sent no message in that term yet, so it has not voted in it.    *)
 Restart(i, d, n, c) ==
     /\ role[i] = "down"
     /\ Remains(i, d, n)
@@ -345,12 +345,12 @@ Restart(i, d, n, c) ==
     /\ UNCHANGED <<volatile, out, net, history>>
 
 --------------------------------------------------------------------------------
-(* What must hold *)
+(* Invariants *)
 
 ElectionSafety == \A a, b \in elected : a[1] = b[1] => a[2] = b[2]
 
-(* What a member has committed is what was chosen. By log matching, logs that   *)
-(* have the same last entry are the same.                                       *)
+(* Each member's committed entries are a prefix of `chosen`. By log matching,   *)
+(* two logs with the same last entry are equal.                                 *)
 StateMachineSafety ==
     \A i \in Server : commit[i] = 0 \/ Holds(chosen, commit[i], log[i][commit[i]])
 

@@ -1,50 +1,58 @@
-"""`docker events`: print the changes of the swarm's objects that one node hears of.
+"""Implements `docker events`, which prints the changes to swarm objects that a node observes.
 
     2026-11-22T07:59:30.914249412Z service update 9aa4l1sradkinpgb62z9mxom3 (name=ev, …)
 
-All events are requested and filtered here, by the same code as in `serve`. Only `serve` has those
-of containers.
+The command requests all events and filters them locally, with the same code as `serve`. Container
+events are available only in `serve`.
 
 Source: docker/cli cli/command/system/events.go; texts recorded from docker 20.10.24.
 """
 
 from __future__ import annotations
 
-from simswarm.docker.api.event_json import passes, swarm_event_json
-from simswarm.docker.client.command import Command, CommandContext, Endless, Syntax
+from simswarm.docker.api.event_json import matches_filters, swarm_event_to_json
+from simswarm.docker.client.command import Command, CommandContext, NonTerminationReason, Syntax
 from simswarm.docker.client.dates import parse_timestamp
-from simswarm.docker.client.script import Conversation, Script, ask, conversation
+from simswarm.docker.client.script import Conversation, Script, conversation, send_request
 from simswarm.docker.errors import FROM_DAEMON, Refusal
-from simswarm.docker.flags import FILTER, FORMAT, BadValue, Flag, FlagSet, Parsed, UsageError
-from simswarm.docker.units import log_time
+from simswarm.docker.flags import (
+    FILTER,
+    FORMAT,
+    BadValue,
+    Flag,
+    FlagSet,
+    ParsedArguments,
+    UsageError,
+)
+from simswarm.docker.units import format_log_time
 from simswarm.swarm.base.gotemplate import BadTemplate, Struct, render, to_json
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.watch import EventBatch, FollowEvents, SwarmEvent, WatchAction
 
-_ENDLESS = Endless(
-    "docker events never ends by itself without --until",
-    "with --since 1h --until 0s it tells the past",
+_ENDLESS = NonTerminationReason(
+    "docker events never terminates without --until",
+    "use --since 1h --until 0s to print past events",
 )
 
 
 class EventsCommand(Value, frozen=True):
-    """`docker events`."""
+    """The `docker events` command."""
 
-    parsed: Parsed
+    parsed: ParsedArguments
 
     @property
-    def endless(self) -> Endless | None:
-        """None if it ends by itself."""
+    def non_termination_reason(self) -> NonTerminationReason | None:
+        """The reason why the command never terminates, or None if `--until` is given."""
         return None if self.parsed.last("until") else _ENDLESS
 
     def start(self, context: CommandContext) -> Conversation:
-        """Start the command's script."""
+        """Start the command, which prints the matching events."""
         return self.follow(context.now, [])
 
     @conversation
     def follow(self, now: Instant, lines: list[str]) -> Script[str]:
-        """Start the command's script, which adds what it prints to `lines`."""
+        """Start the command's script, and append its output to `lines` as events arrive."""
         try:
             since, until = (
                 parse_timestamp(text, now) if text else None
@@ -55,21 +63,25 @@ class EventsCommand(Value, frozen=True):
         if since is not None and until is not None and since > until:
             text = f"`since` time ({since // SECOND}) cannot be after `until` time"
             raise Refusal(f"{FROM_DAEMON}{text} ({until // SECOND})")
-        filters, form = self.parsed.filters, self.parsed.last("format") or ""
-        told = yield from ask(FollowEvents(since, until), EventBatch)
+        filters, template = self.parsed.filters, self.parsed.last("format") or ""
+        batch = yield from send_request(FollowEvents(since, until), EventBatch)
         while True:
-            wanted = (event for event in told.events if passes(swarm_event_json(event), filters))
-            lines += [event_line(event, form) for event in wanted]
-            if told.last:
+            matching = (
+                event
+                for event in batch.events
+                if matches_filters(swarm_event_to_json(event), filters)
+            )
+            lines += [format_event(event, template) for event in matching]
+            if batch.last:
                 return "\n".join(lines)
-            told = yield from ask(None, EventBatch)
+            batch = yield from send_request(None, EventBatch)
 
 
 SCOPE = "swarm"
 
 
-class _Attributes(dict[str, str]):
-    """A mapping for templates: an unknown name is an empty text, not an error."""
+class _EventAttributes(dict[str, str]):
+    """Event attributes for templates: a missing key yields an empty string, as in a Go map."""
 
     def __contains__(self, name: object) -> bool:
         return True
@@ -78,30 +90,36 @@ class _Attributes(dict[str, str]):
         return ""
 
 
-def event_line(event: SwarmEvent, form: str) -> str:
-    """Write an event as docker's client does.
+def format_event(event: SwarmEvent, template: str) -> str:
+    """Format an event as the Docker CLI does.
 
     Args:
-        event: What happened.
-        form: A template, `json`, or nothing.
+        event: The event.
+        template: A Go template, `json`, or an empty string for the default format.
 
     Raises:
-        BadTemplate: the template asks for what isn't there.
+        BadTemplate: The template is invalid, or refers to a field that does not exist.
     """
-    if form in ("json", "{{json .}}"):
-        return to_json(swarm_event_json(event))
-    return render(form, _as_struct(event)) if form else _in_short(event)
+    if template in ("json", "{{json .}}"):
+        return to_json(swarm_event_to_json(event))
+    return (
+        render(template, _build_template_fields(event))
+        if template
+        else _format_event_without_template(event)
+    )
 
 
-def _in_short(event: SwarmEvent) -> str:
+def _format_event_without_template(event: SwarmEvent) -> str:
     attributes = ", ".join(f"{key}={value}" for key, value in event.attributes)
-    words = f"{log_time(event.at)} {event.kind.lower()} {event.action.name.lower()} {event.id}"
+    words = (
+        f"{format_log_time(event.at)} {event.kind.lower()} {event.action.name.lower()} {event.id}"
+    )
     return f"{words} ({attributes})" if attributes else words
 
 
-def _as_struct(event: SwarmEvent) -> Struct:
-    """Return the fields for templates. Three of them only exist for old clients, and are empty."""
-    actor = {"ID": event.id, "Attributes": _Attributes(event.attributes)}
+def _build_template_fields(event: SwarmEvent) -> Struct:
+    """Return an event's template fields. The legacy fields `Status`, `ID` and `From` are empty."""
+    actor = {"ID": event.id, "Attributes": _EventAttributes(event.attributes)}
     fields = {
         "Status": "",
         "ID": "",
@@ -116,13 +134,13 @@ def _as_struct(event: SwarmEvent) -> Struct:
     return Struct("*events.Message", fields)
 
 
-def _make(parsed: Parsed) -> Command:
-    form = parsed.last("format") or ""
+def _make_events_command(parsed: ParsedArguments) -> Command:
+    template = parsed.last("format") or ""
     try:
-        event_line(SwarmEvent(0, "Node", WatchAction.CREATE, "", ()), form)
+        format_event(SwarmEvent(0, "Node", WatchAction.CREATE, "", ()), template)
     except BadTemplate as error:
-        raise UsageError(f"Error parsing format: {error.message}", form) from None
+        raise UsageError(f"Error parsing format: {error.message}", template) from None
     return EventsCommand(parsed)
 
 
-EVENTS = Syntax(_make, FlagSet(FILTER, FORMAT, Flag("since"), Flag("until")))
+EVENTS = Syntax(_make_events_command, FlagSet(FILTER, FORMAT, Flag("since"), Flag("until")))

@@ -9,23 +9,29 @@ from collections.abc import Sequence
 from typing import Any
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import node_json
+from simswarm.docker.api.object_json import node_to_json
 from simswarm.docker.client import operations
-from simswarm.docker.client.command import Command, CommandContext, Group, Syntax, scripted
-from simswarm.docker.client.commands.service import task_list_syntax, task_table
-from simswarm.docker.client.filters import NODES, select
-from simswarm.docker.client.formatters.nodes import described, node_list
-from simswarm.docker.client.objects import (
-    format_inspect,
-    inspect_syntax,
-    list_syntax,
-    remove_syntax,
+from simswarm.docker.client.command import (
+    Command,
+    CommandContext,
+    Group,
+    Syntax,
+    make_script_factory,
 )
-from simswarm.docker.client.operations import pick
-from simswarm.docker.client.script import Conversation, Script, ask, finish
+from simswarm.docker.client.commands.service import build_task_list_syntax, format_task_table
+from simswarm.docker.client.filters import NODES, apply_filters
+from simswarm.docker.client.formatters.nodes import describe_node, format_node_list
+from simswarm.docker.client.objects import (
+    build_inspect_syntax,
+    build_list_syntax,
+    build_remove_syntax,
+    format_inspect,
+)
+from simswarm.docker.client.operations import find_by_name_or_id
+from simswarm.docker.client.script import Conversation, Script, return_output_or_raise, send_request
 from simswarm.docker.client.spec_changes import ListChange, NodeChange
 from simswarm.docker.errors import NO_SUCH, NameNotResolved
-from simswarm.docker.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, one_of
+from simswarm.docker.flags import FORCE, PRETTY, Flag, FlagSet, ParsedArguments, make_choice_parser
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import Availability, NodeRole
@@ -40,101 +46,114 @@ from simswarm.swarm.wire.control import (
 
 
 class NodeUpdateCommand(Value, frozen=True):
-    """`docker node update`."""
+    """The `docker node update` command."""
 
     node: str
     change: NodeChange
 
     def start(self, context: CommandContext) -> Conversation:
-        """Start the command's script."""
+        """Start the requests that update the node's spec."""
         return operations.change_nodes([self.node], self.change)
 
 
-def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
-    nodes = yield from ask(ListNodes(), NodeList)
-    kept = select(_shown(nodes), parsed.filters, NODES)
+def _list_nodes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    nodes = yield from send_request(ListNodes(), NodeList)
+    matching = apply_filters(_nodes_to_json(nodes), parsed.filters, NODES)
     if parsed.is_set("quiet"):  # docker then skips the info request, even if a template needs it
-        return node_list(kept, "", parsed.list_format)
-    info = yield from ask(GetInfo(), Info)
-    root_ca = (yield from ask(GetCluster(), ClusterResult)).cluster.root_ca
+        return format_node_list(matching, "", parsed.list_format)
+    info = yield from send_request(GetInfo(), Info)
+    root_ca = (yield from send_request(GetCluster(), ClusterResult)).cluster.root_ca
     root = "" if root_ca is None else root_ca.trust.decode()
-    return node_list(kept, info.node_id, parsed.list_format, root=root)
+    return format_node_list(matching, info.node_id, parsed.list_format, root=root)
 
 
 SELF = "self"
 
 
-def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
-    """Print the tasks of the named nodes, by default those of `self`."""
-    nodes = yield from operations.nodes()
-    own = (yield from ask(GetInfo(), Info)).node_id
-    services = yield from operations.services()
-    tasks = yield from operations.tasks()
-    failed, wanted = [], []
+def _list_node_tasks(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    """Implement `docker node ps`: list the tasks of the given nodes, or of the current node."""
+    nodes = yield from operations.list_nodes()
+    own_id = (yield from send_request(GetInfo(), Info)).node_id
+    services = yield from operations.list_services()
+    tasks = yield from operations.list_tasks()
+    errors, node_ids = [], []
     for name in parsed.args or (SELF,):
         try:
-            wanted.append(_find(nodes, name, own).id)
+            node_ids.append(_find_node(nodes, name, own_id).id)
         except NameNotResolved as error:
-            failed.append(error.error if error.ambiguous else f"{NO_SUCH}node: {name}")
-    on_nodes = [one for one in tasks if one.node_id in wanted]
-    shown = task_table(parsed, context, on_nodes, services, nodes) if on_nodes or not failed else ""
-    return finish(shown, "\n".join(failed))
+            errors.append(error.error if error.ambiguous else f"{NO_SUCH}node: {name}")
+    on_nodes = [task for task in tasks if task.node_id in node_ids]
+    output = (
+        format_task_table(parsed, context, on_nodes, services, nodes)
+        if on_nodes or not errors
+        else ""
+    )
+    return return_output_or_raise(output, "\n".join(errors))
 
 
-def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
-    nodes = yield from ask(ListNodes(), NodeList)
-    own = (yield from ask(GetInfo(), Info)).node_id
-    shown = {one["ID"]: one for one in _shown(nodes)}
+def _inspect_nodes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    nodes = yield from send_request(ListNodes(), NodeList)
+    own_id = (yield from send_request(GetInfo(), Info)).node_id
+    json_by_id = {node["ID"]: node for node in _nodes_to_json(nodes)}
     return format_inspect(
         "node",
         parsed,
         context.versions,
-        lambda name: shown[_find(nodes.nodes, name, own).id],
-        described,
+        lambda name: json_by_id[_find_node(nodes.nodes, name, own_id).id],
+        describe_node,
     )
 
 
-def _find(known: Sequence[Node], name: str, own: str) -> Node:
-    return pick("node", known, own if name == SELF else name)
+def _find_node(nodes: Sequence[Node], name: str, own_id: str) -> Node:
+    return find_by_name_or_id("node", nodes, own_id if name == SELF else name)
 
 
-def _shown(listed: NodeList) -> list[Any]:
-    managers = {one.node_id or one.name: one for one in listed.managers}
-    return [node_json(one, managers.get(one.id, managers.get(one.name))) for one in listed.nodes]
+def _nodes_to_json(listed: NodeList) -> list[Any]:
+    managers = {manager.node_id or manager.name: manager for manager in listed.managers}
+    return [
+        node_to_json(node, managers.get(node.id, managers.get(node.name))) for node in listed.nodes
+    ]
 
 
-_ROLE = one_of({role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True)
-_AVAILABILITY = one_of(
+_ROLE = make_choice_parser(
+    {role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True
+)
+_AVAILABILITY = make_choice_parser(
     {state.name.lower(): state for state in Availability},
     'invalid Availability: "{}"',
     any_case=True,
 )
 
 
-def _update(parsed: Parsed) -> Command:
-    availability = parsed.one("availability", _AVAILABILITY)
-    role = parsed.one("role", _ROLE)
-    labels = ListChange(parsed.each("label-add", values.key_value), parsed.all("label-rm"))
+def _make_update_command(parsed: ParsedArguments) -> Command:
+    availability = parsed.convert_last("availability", _AVAILABILITY)
+    role = parsed.convert_last("role", _ROLE)
+    labels = ListChange(
+        parsed.convert_all("label-add", values.parse_key_value), parsed.all("label-rm")
+    )
     return NodeUpdateCommand(parsed.args[0], NodeChange(labels, availability, role))
 
 
-def _role_syntax(role: NodeRole) -> Syntax:
-    change = scripted(lambda parsed, context: operations.change_role(parsed.args, role))
+def _build_role_change_syntax(role: NodeRole) -> Syntax:
+    change = make_script_factory(lambda parsed, context: operations.change_role(parsed.args, role))
     return Syntax(change, min_args=1, max_args=None)
 
 
 GROUP = Group(
     "node",
     {
-        "demote": _role_syntax(NodeRole.WORKER),
-        "promote": _role_syntax(NodeRole.MANAGER),
-        "rm": remove_syntax("node", FORCE),
+        "demote": _build_role_change_syntax(NodeRole.WORKER),
+        "promote": _build_role_change_syntax(NodeRole.MANAGER),
+        "rm": build_remove_syntax("node", FORCE),
         "update": Syntax(
-            _update, FlagSet(*map(Flag, ("availability", "label-add", "label-rm", "role"))), 1, 1
+            _make_update_command,
+            FlagSet(*map(Flag, ("availability", "label-add", "label-rm", "role"))),
+            1,
+            1,
         ),
-        "ls": list_syntax(_list),
-        "ps": task_list_syntax(_tasks, 0, None),
-        "inspect": inspect_syntax("node", _inspect, PRETTY),
+        "ls": build_list_syntax(_list_nodes),
+        "ps": build_task_list_syntax(_list_node_tasks, 0, None),
+        "inspect": build_inspect_syntax("node", _inspect_nodes, PRETTY),
     },
     aliases={"list": "ls", "remove": "rm"},
 )

@@ -1,4 +1,4 @@
-"""The commands `docker secret …` and `docker config …`, which are the same for both.
+"""Implements the `docker secret` and `docker config` commands, which share their code.
 
 Source: docker/cli cli/command/{secret,config}, as recorded.
 """
@@ -10,21 +10,26 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import secret_or_config_json
+from simswarm.docker.api.object_json import secret_or_config_to_json
 from simswarm.docker.client.command import Command, CommandContext, Group, Syntax
-from simswarm.docker.client.filters import SECRETS_AND_CONFIGS, select
+from simswarm.docker.client.filters import SECRETS_AND_CONFIGS, apply_filters
 from simswarm.docker.client.formatters.table import LABELS, Columns, format_list
 from simswarm.docker.client.objects import (
+    build_inspect_syntax,
+    build_list_syntax,
+    build_remove_syntax,
     format_inspect,
-    inspect_syntax,
-    list_syntax,
-    remove_syntax,
 )
-from simswarm.docker.client.operations import pick, secrets_and_configs
-from simswarm.docker.client.script import Script, ask, conversation
+from simswarm.docker.client.operations import find_by_name_or_id, list_secrets_or_configs
+from simswarm.docker.client.script import Script, conversation, send_request
 from simswarm.docker.errors import Refusal
-from simswarm.docker.flags import PRETTY, Flag, FlagSet, ListFormat, Parsed, UsageError
-from simswarm.docker.units import ago, natural_sort_key, pretty_time, titled
+from simswarm.docker.flags import PRETTY, Flag, FlagSet, ListFormat, ParsedArguments, UsageError
+from simswarm.docker.units import (
+    add_title_line,
+    format_pretty_time,
+    format_time_ago,
+    natural_sort_key,
+)
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, labels
@@ -35,7 +40,7 @@ STDIN = "-"
 
 
 class CreateSecretOrConfigCommand(Value, frozen=True):
-    """`docker secret create`, `docker config create`."""
+    """The `docker secret create` or `docker config create` command."""
 
     kind: SecretOrConfigKind
     name: str
@@ -47,27 +52,31 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Read the file and send what it holds."""
-        data = b"" if self.driver else self._read(context)
+        """Read the file and create the secret or config from its content."""
+        data = b"" if self.driver else self._read_payload(context)
         spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver, self.templating)
-        created = yield from ask(CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult)
+        created = yield from send_request(
+            CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult
+        )
         return created.item.id
 
-    def _read(self, context: CommandContext) -> bytes:
+    def _read_payload(self, context: CommandContext) -> bytes:
         is_strict = context.versions.is_at_least(28, 1)
-        old = f'Error reading content from "{self.file}": '
-        before = old if self.kind == "secret" else ""
+        legacy_prefix = f'Error reading content from "{self.file}": '
+        prefix = legacy_prefix if self.kind == "secret" else ""
         if is_strict:
             source = "STDIN" if self.file == STDIN else self.file
-            before = f"{old if self.kind == 'config' else ''}error reading from {source}: "
+            prefix = (
+                f"{legacy_prefix if self.kind == 'config' else ''}error reading from {source}: "
+            )
         try:
-            data = context.read(self.file) if self.file else b""
+            data = context.read_argument_file(self.file) if self.file else b""
         except NotFound as error:
-            raise Refusal(before + error.message) from None
+            raise Refusal(prefix + error.message) from None
         if is_strict and not self.file:
             raise Refusal(f"{self.kind} file is required")
         if is_strict and not data:
-            raise Refusal(f"{before}data is empty")
+            raise Refusal(f"{prefix}data is empty")
         return data
 
 
@@ -83,21 +92,23 @@ COLUMNS: Mapping[SecretOrConfigKind, Columns] = {
 }
 
 
-def secret_or_config_list(
+def format_secret_or_config_list(
     kind: SecretOrConfigKind,
     secrets_and_configs: Sequence[Json],
     list_format: ListFormat,
     now: Instant,
 ) -> str:
-    """Print secrets or configs in natural order of their names."""
+    """Format the output of `secret ls` or `config ls`, in natural sort order by name."""
     rows = []
-    for one in sorted(secrets_and_configs, key=lambda one: natural_sort_key(one["Spec"]["Name"])):
-        spec = one["Spec"]
+    for config in sorted(
+        secrets_and_configs, key=lambda item: natural_sort_key(item["Spec"]["Name"])
+    ):
+        spec = config["Spec"]
         row = {
-            "ID": one["ID"],
+            "ID": config["ID"],
             "Name": spec["Name"],
-            "CreatedAt": ago(one["CreatedAt"], now),
-            "UpdatedAt": ago(one["UpdatedAt"], now),
+            "CreatedAt": format_time_ago(config["CreatedAt"], now),
+            "UpdatedAt": format_time_ago(config["UpdatedAt"], now),
             "Labels": ",".join(f"{key}={value}" for key, value in sorted(spec["Labels"].items())),
             LABELS: spec["Labels"],
         }
@@ -107,76 +118,79 @@ def secret_or_config_list(
     return format_list(COLUMNS[kind], rows, list_format)
 
 
-def described_secret(secret: Json) -> str:
-    """Describe a secret for `inspect --pretty`."""
+def describe_secret(secret: Json) -> str:
+    """Format a secret for `inspect --pretty`."""
     spec = secret["Spec"]
     return "\n".join(
         (
             f"ID:              {secret['ID']}",
             f"Name:              {spec['Name']}",
-            *_labels(spec),
+            *_format_labels(spec),
             f"Driver:            {spec.get('Driver', {}).get('Name', '')}",
-            f"Created at:        {pretty_time(secret['CreatedAt'])}",
-            f"Updated at:        {pretty_time(secret['UpdatedAt'])}",
+            f"Created at:        {format_pretty_time(secret['CreatedAt'])}",
+            f"Updated at:        {format_pretty_time(secret['UpdatedAt'])}",
         )
     )
 
 
-def described_config(config: Json) -> str:
-    """Describe a config for `inspect --pretty`, with its content."""
+def describe_config(config: Json) -> str:
+    """Format a config, including its content, for `inspect --pretty`."""
     spec = config["Spec"]
     return "\n".join(
         (
             f"ID:\t\t\t{config['ID']}",
             f"Name:\t\t\t{spec['Name']}",
-            *_labels(spec),
-            f"Created at:            \t{pretty_time(config['CreatedAt'])}",
-            f"Updated at:            \t{pretty_time(config['UpdatedAt'])}",
+            *_format_labels(spec),
+            f"Created at:            \t{format_pretty_time(config['CreatedAt'])}",
+            f"Updated at:            \t{format_pretty_time(config['UpdatedAt'])}",
             "Data:",
             base64.b64decode(spec.get("Data", "")).decode("utf-8", "replace"),
         )
     )
 
 
-def _labels(spec: Json) -> list[str]:
+def _format_labels(spec: Json) -> list[str]:
     labels = spec.get("Labels") or {}
-    return titled("Labels:", (f" - {key}={value}" for key, value in sorted(labels.items())))
+    return add_title_line("Labels:", (f" - {key}={value}" for key, value in sorted(labels.items())))
 
 
-def group(kind: SecretOrConfigKind) -> Group:
-    """Return the commands for one kind."""
+def build_command_group(kind: SecretOrConfigKind) -> Group:
+    """Return the command group `docker secret` or `docker config`."""
 
-    def create(parsed: Parsed) -> Command:
+    def create(parsed: ParsedArguments) -> Command:
         driver = parsed.last("driver") or ""
-        given = labels(dict(parsed.each("label", values.label)))
-        name, file = (*parsed.args, "")[:2]  # a secret without a file is for the swarm to refuse
+        object_labels = labels(dict(parsed.convert_all("label", values.parse_label)))
+        name, file = (*parsed.args, "")[:2]  # a missing file is refused later, not here
         if driver and file:
             raise UsageError("When using secret driver secret data must be empty", file)
         templating = parsed.last("template-driver") or ""
-        return CreateSecretOrConfigCommand(kind, name, file, given, driver, templating)
+        return CreateSecretOrConfigCommand(kind, name, file, object_labels, driver, templating)
 
-    def ls(parsed: Parsed, context: CommandContext) -> Script[str]:
-        shown = [secret_or_config_json(one) for one in (yield from secrets_and_configs(kind))]
-        kept = select(shown, parsed.filters, SECRETS_AND_CONFIGS)
-        return secret_or_config_list(kind, kept, parsed.list_format, context.now)
+    def ls(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+        items = [
+            secret_or_config_to_json(item) for item in (yield from list_secrets_or_configs(kind))
+        ]
+        matching = apply_filters(items, parsed.filters, SECRETS_AND_CONFIGS)
+        return format_secret_or_config_list(kind, matching, parsed.list_format, context.now)
 
-    def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
-        known = yield from secrets_and_configs(kind)
-        describe = described_secret if kind == "secret" else described_config
+    def inspect(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+        known = yield from list_secrets_or_configs(kind)
+        describe = describe_secret if kind == "secret" else describe_config
         return format_inspect(
             kind,
             parsed,
             context.versions,
-            lambda name: secret_or_config_json(pick(kind, known, name)),
+            lambda name: secret_or_config_to_json(find_by_name_or_id(kind, known, name)),
             describe,
         )
 
-    flags = [Flag("label", shorthand="l", check=values.label), Flag("template-driver")]
-    flags += [Flag("driver", shorthand="d")] if kind == "secret" else []
+    flags = [Flag("label", shorthand="l", check=values.parse_label), Flag("template-driver")]
+    if kind == "secret":
+        flags.append(Flag("driver", shorthand="d"))
     commands = {
         "create": Syntax(create, FlagSet(*flags), 1 if kind == "secret" else 2, 2),
-        "inspect": inspect_syntax(kind, inspect, PRETTY),
-        "ls": list_syntax(ls),
-        "rm": remove_syntax(kind),
+        "inspect": build_inspect_syntax(kind, inspect, PRETTY),
+        "ls": build_list_syntax(ls),
+        "rm": build_remove_syntax(kind),
     }
     return Group(kind, commands, aliases={"list": "ls", "remove": "rm"})

@@ -1,9 +1,10 @@
-"""The commands `docker service …`, except for `logs`. Tasks of nodes and stacks are listed like a
-service's.
+"""Implements the `docker service` commands, except for `logs`.
 
-Source: docker/cli cli/command/service, cli/command/task/print.go; texts recorded from docker
+The task listing in this module is also used by `node ps` and `stack ps`. The flags of `create` and
+`update` are defined in `service_flags.py`.
+
+Source: docker/cli cli/command/service, cli/command/task/print.go; messages recorded from docker
 20.10.24.
-Not here: the flags of `create` and `update` (`service_flags.py`).
 """
 
 from __future__ import annotations
@@ -12,25 +13,29 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.docker import values
-from simswarm.docker.api.go_structs import fields_of
-from simswarm.docker.api.service_json import service_json, task_json
+from simswarm.docker.api.go_structs import iter_struct_fields
+from simswarm.docker.api.service_json import service_to_json, task_to_json
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import Command, CommandContext, Group, ScriptFunction, Syntax
-from simswarm.docker.client.commands.service_flags import CREATE_FLAGS, UPDATE_FLAGS, service_change
+from simswarm.docker.client.commands.service_flags import (
+    CREATE_FLAGS,
+    UPDATE_FLAGS,
+    parse_service_change,
+)
 from simswarm.docker.client.commands.service_logs import LOGS
-from simswarm.docker.client.filters import SERVICES, TASKS, select
-from simswarm.docker.client.formatters.service_details import described
-from simswarm.docker.client.formatters.services import service_list
-from simswarm.docker.client.formatters.tasks import Names, task_list
+from simswarm.docker.client.filters import SERVICES, TASKS, apply_filters
+from simswarm.docker.client.formatters.service_details import describe_service
+from simswarm.docker.client.formatters.services import format_service_list
+from simswarm.docker.client.formatters.tasks import NamesById, format_task_list
 from simswarm.docker.client.new_services import NewService
 from simswarm.docker.client.objects import (
+    build_inspect_syntax,
+    build_list_syntax,
+    build_remove_syntax,
     format_inspect,
-    inspect_syntax,
-    list_syntax,
-    remove_syntax,
 )
-from simswarm.docker.client.operations import pick
-from simswarm.docker.client.script import Conversation, Script, conversation, finish
+from simswarm.docker.client.operations import find_by_name_or_id
+from simswarm.docker.client.script import Conversation, Script, conversation, return_output_or_raise
 from simswarm.docker.client.spec_changes import ENV, ListChange, ServiceChange
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
@@ -42,7 +47,7 @@ from simswarm.docker.flags import (
     BadValue,
     Flag,
     FlagSet,
-    Parsed,
+    ParsedArguments,
     UsageError,
 )
 from simswarm.swarm.base.errors import NotFound
@@ -50,11 +55,11 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import Node, Service, Task
 from simswarm.swarm.model.specs import ServiceSpec
 
-_POOR = "poorly formatted environment"
+_OLD_ENV_FILE_ERROR = "poorly formatted environment"
 
 
-class AfterEnvFiles(UsageError):
-    """A mistake in `service create` that docker reports only if it can read these files."""
+class DeferredUsageError(UsageError):
+    """A `service create` usage error that Docker reports only after reading the env files."""
 
     def __init__(self, error: UsageError, files: tuple[str, ...]) -> None:
         super().__init__(error.message, error.word)
@@ -62,43 +67,47 @@ class AfterEnvFiles(UsageError):
 
 
 class CreateCommand(Value, frozen=True):
-    """`docker service create`."""
+    """The `docker service create` command."""
 
     service: NewService
     env_files: tuple[str, ...] = ()
-    """Files of variables; those of the command line take precedence."""
+    """The `--env-file` paths. Variables given with `--env` take precedence."""
     resolves_image: bool = True
 
     @property
     def spec(self) -> ServiceSpec:
-        """The spec, as far as the command line itself tells it."""
+        """The service spec from the command line alone, without env files or ID lookups."""
         return self.service.spec
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Start the command's script."""
-        read = self._read(context) if self.env_files else ()
-        settings = self.service.settings.in_environment(context.variable)
-        variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
+        """Start the requests that create the service."""
+        file_variables = self._read_env_files(context) if self.env_files else ()
+        settings = self.service.settings.fill_from_client_environment(context.get_env_variable)
+        variables = ListChange((*file_variables, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
         is_new = context.versions.is_at_least(25)
-        service = replace(self.service, settings=settings, start_period_makes_a_check=is_new)
+        service = replace(self.service, settings=settings, start_period_enables_check=is_new)
         registry = context.registry if self.resolves_image else None
-        return (yield from operations.create(service.spec, context.network_copies, registry))
+        return (
+            yield from operations.create_service(service.spec, context.network_copies, registry)
+        )
 
-    def _read(self, context: CommandContext) -> tuple[str, ...]:
+    def _read_env_files(self, context: CommandContext) -> tuple[str, ...]:
         try:
-            return values.variables(context.read(*self.env_files), context.variable)
+            return values.parse_env_file(
+                context.read_argument_file(*self.env_files), context.get_env_variable
+            )
         except NotFound as error:
             raise Refusal(error.message) from None
         except BadValue as error:
             names_file = context.versions.is_at_least(27, 4)
-            named = f"invalid env file ({', '.join(self.env_files)})"
-            raise Refusal(f"{named if names_file else _POOR}: {error}") from None
+            prefix = f"invalid env file ({', '.join(self.env_files)})"
+            raise Refusal(f"{prefix if names_file else _OLD_ENV_FILE_ERROR}: {error}") from None
 
 
 class UpdateCommand(Value, frozen=True):
-    """`docker service update` and `rollback`. With `rollback`, `change` is not used."""
+    """The `docker service update` or `rollback` command. A rollback ignores `change`."""
 
     service: str
     change: ServiceChange = ServiceChange()
@@ -106,200 +115,220 @@ class UpdateCommand(Value, frozen=True):
     resolves_image: bool = True
 
     def start(self, context: CommandContext) -> Conversation:
-        """Start the command's script."""
+        """Start the requests that update or roll back the service."""
         if self.rollback:
-            return operations.rollback([self.service])
-        change = self.change.in_environment(context.variable)
+            return operations.roll_back_services([self.service])
+        change = self.change.fill_from_client_environment(context.get_env_variable)
         registry = context.registry if self.resolves_image else None
-        return operations.update(self.service, change, context.network_copies, registry)
+        return operations.update_service(self.service, change, context.network_copies, registry)
 
 
 class ScaleCommand(Value, frozen=True):
-    """`docker service scale`: replicas by service, in order; in their place, why docker refuses the
-    number."""
+    """The `docker service scale` command."""
 
     services: tuple[tuple[str, int | str], ...]
+    """(service, replicas) pairs in order. An invalid count is replaced by Docker's error message.
+    """
 
     def start(self, context: CommandContext) -> Conversation:
-        """Start the command's script."""
-        return operations.scale(self.services)
+        """Start the requests that set the replica count of each service."""
+        return operations.scale_services(self.services)
 
 
-def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = yield from operations.services()
-    shown = services_with_numbers(services, (yield from operations.tasks()))
-    return service_list(select(shown, parsed.filters, SERVICES), parsed.list_format)
+def _list_services(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    services = yield from operations.list_services()
+    items = services_with_task_counts(services, (yield from operations.list_tasks()))
+    return format_service_list(apply_filters(items, parsed.filters, SERVICES), parsed.list_format)
 
 
-def task_table(
-    parsed: Parsed,
+def format_task_table(
+    parsed: ParsedArguments,
     context: CommandContext,
     tasks: Sequence[Task],
     services: Sequence[Service],
     nodes: Sequence[Node],
 ) -> str:
-    """Print the tasks that pass the filters, with the names of services and nodes.
+    """Format the tasks that match the filters as a table, with service and node names resolved.
 
     Raises:
-        Refusal: a wrong filter, or one that names a node that isn't there.
+        Refusal: A filter is invalid, or names a node that does not exist.
     """
-    known = {one.id: one.spec.name for one in services}
+    service_names = {service.id: service.spec.name for service in services}
     resolve = not parsed.is_set("no-resolve")
-    names = Names(known, {one.id: one.hostname for one in nodes}) if resolve else Names({}, {})
-    filters = tuple(
-        (key, _node_id(nodes, value) if key == "node" else value) for key, value in parsed.filters
+    names = (
+        NamesById(service_names, {node.id: node.hostname for node in nodes})
+        if resolve
+        else NamesById({}, {})
     )
-    shown = [
+    filters = tuple(
+        (key, _resolve_node_id(nodes, value) if key == "node" else value)
+        for key, value in parsed.filters
+    )
+    items = [
         {
-            **task_json(one),
-            "Name": _full_name(one, known),
-            "ServiceLabels": dict(one.service_labels),
+            **task_to_json(task),
+            "Name": _format_full_task_name(task, service_names),
+            "ServiceLabels": dict(task.service_labels),
         }
-        for one in tasks
+        for task in tasks
     ]
-    kept, no_trunc = select(shown, filters, TASKS), parsed.is_set("no-trunc")
-    return task_list(kept, names, parsed.list_format, context.now, no_trunc=no_trunc)
+    matching, no_trunc = apply_filters(items, filters, TASKS), parsed.is_set("no-trunc")
+    return format_task_list(matching, names, parsed.list_format, context.now, no_trunc=no_trunc)
 
 
-def _node_id(nodes: Sequence[Node], name: str) -> str:
+def _resolve_node_id(nodes: Sequence[Node], name: str) -> str:
     try:
-        return pick("node", nodes, name).id
+        return find_by_name_or_id("node", nodes, name).id
     except NameNotResolved as error:
         raise Refusal(FROM_DAEMON + error.message) from None
 
 
-def _full_name(task: Task, services: Mapping[str, str]) -> str:
+def _format_full_task_name(task: Task, services: Mapping[str, str]) -> str:
     service = services.get(task.service_id, task.service_name)
     return f"{service}.{task.slot or task.node_id}.{task.id}"
 
 
-def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = yield from operations.services()
-    tasks = yield from operations.tasks()
-    nodes = yield from operations.nodes()
-    missing, wanted = [], []
+def _list_service_tasks(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    services = yield from operations.list_services()
+    tasks = yield from operations.list_tasks()
+    nodes = yield from operations.list_nodes()
+    missing, service_ids = [], []
     for name in parsed.args:
         try:
-            wanted.append(pick("service", services, name).id)
+            service_ids.append(find_by_name_or_id("service", services, name).id)
         except NameNotResolved as error:
             if error.ambiguous:
                 raise Refusal(f"multiple services found with provided prefix: {name}") from None
             missing.append(f"no such service: {name}")
-    mine = [one for one in tasks if one.service_id in wanted]
-    shown = task_table(parsed, context, mine, services, nodes) if wanted else ""
-    return finish(shown, "\n".join(missing))
+    service_tasks = [task for task in tasks if task.service_id in service_ids]
+    output = (
+        format_task_table(parsed, context, service_tasks, services, nodes) if service_ids else ""
+    )
+    return return_output_or_raise(output, "\n".join(missing))
 
 
-def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
-    known = yield from operations.services()
+def _inspect_services(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    known = yield from operations.list_services()
     networks: dict[str, str] = {}
     if parsed.is_set("pretty"):
-        networks = {one.id: one.spec.name for one in (yield from operations.networks())}
+        networks = {
+            network.id: network.spec.name for network in (yield from operations.list_networks())
+        }
 
     def find(name: str) -> Mapping[str, Any]:
-        shown = service_json(pick("service", known, name), with_defaults=True)
-        for key in shown.keys() & {"Spec", "PreviousSpec"}:
-            task = shown[key]["TaskTemplate"]
+        details = service_to_json(find_by_name_or_id("service", known, name), with_defaults=True)
+        for key in details.keys() & {"Spec", "PreviousSpec"}:
+            task = details[key]["TaskTemplate"]
             task["ContainerSpec"] = _with_privileges(task["ContainerSpec"], context.versions)
-        return shown
+        return details
 
     return format_inspect(
-        "service", parsed, context.versions, find, lambda one: described(one, networks, context.now)
+        "service",
+        parsed,
+        context.versions,
+        find,
+        lambda service: describe_service(service, networks, context.now),
     )
 
 
 def _with_privileges(container: Mapping[str, Any], versions: ClientChoice) -> Mapping[str, Any]:
-    """Add the empty `Privileges` that `stack deploy` sends, and the field that a client adds."""
-    of_stack = NAMESPACE_LABEL in container.get("Labels", {})
-    if not of_stack and "Privileges" not in container:
+    """Return the JSON of a container spec with the default `Privileges` fields filled in.
+
+    `docker stack deploy` always sends `Privileges`, even if it is empty. Since version 25, the
+    Docker CLI also includes `NoNewPrivileges`.
+    """
+    is_in_stack = NAMESPACE_LABEL in container.get("Labels", {})
+    if not is_in_stack and "Privileges" not in container:
         return container
     privileges = {"CredentialSpec": None, "SELinuxContext": None, **container.get("Privileges", {})}
     if versions.is_at_least(25):
         privileges.setdefault("NoNewPrivileges", False)
-    shown = {**container, "Privileges": privileges}
-    order = (one.key for one in fields_of("swarm.ContainerSpec", client=0))
-    return {key: shown[key] for key in order if key in shown} | shown
+    result = {**container, "Privileges": privileges}
+    order = (field.key for field in iter_struct_fields("swarm.ContainerSpec", client=0))
+    return {key: result[key] for key in order if key in result} | result
 
 
-def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) -> list[Any]:
-    """Convert services to JSON, with the numbers of their tasks."""
+def services_with_task_counts(services: Sequence[Service], tasks: Sequence[Task]) -> list[Any]:
+    """Convert services to API JSON, including their task counts."""
     by_service: dict[str, list[Task]] = {}
     for task in tasks:
         by_service.setdefault(task.service_id, []).append(task)
-    return [service_json(one, tasks=by_service.get(one.id, ())) for one in services]
+    return [service_to_json(service, tasks=by_service.get(service.id, ())) for service in services]
 
 
-def _create(parsed: Parsed) -> Command:
+def _make_create_command(parsed: ParsedArguments) -> Command:
     files = parsed.all("env-file")
     try:
-        return CreateCommand(_new_service(parsed), files, not parsed.is_set("no-resolve-image"))
+        return CreateCommand(
+            _parse_new_service(parsed), files, not parsed.is_set("no-resolve-image")
+        )
     except UsageError as error:
-        raise AfterEnvFiles(error, files) if files else error from None
+        raise DeferredUsageError(error, files) if files else error from None
 
 
-def _new_service(parsed: Parsed) -> NewService:
+def _parse_new_service(parsed: ParsedArguments) -> NewService:
     image, *args = parsed.args
     service = NewService(
         image,
         tuple(args),
         parsed.last("name") or "",
         "replicated" if parsed.last("mode") is None else str(parsed.last("mode")),
-        service_change(parsed, is_update=False),
+        parse_service_change(parsed, is_update=False),
     )
     try:
-        service.spec  # noqa: B018 - docker refuses it before it asks anybody
+        service.spec  # noqa: B018 - validates the flags, as docker does before any request
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
     return service
 
 
-def _update(parsed: Parsed) -> Command:
+def _make_update_command(parsed: ParsedArguments) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    change = service_change(parsed, is_update=True)
+    change = parse_service_change(parsed, is_update=True)
     return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
-def _scale(parsed: Parsed) -> Command:
+def _make_scale_command(parsed: ParsedArguments) -> Command:
     services: list[tuple[str, int | str]] = []
     for word in parsed.args:
         name, equals, count = word.partition("=")
         if not equals:
             raise UsageError(f"Invalid scale specifier '{word}'.", word)
         try:
-            services.append((name, values.replicas(count, base=10)))
+            services.append((name, values.parse_replicas(count, base=10)))
         except BadValue as error:
             services.append((name, f"invalid replicas value {count}: {error}"))
-    wrong = [f"{name}: {count}" for name, count in services if isinstance(count, str)]
-    if len(wrong) == len(services):
-        raise UsageError("\n".join(wrong), parsed.args[0])
+    errors = [f"{name}: {count}" for name, count in services if isinstance(count, str)]
+    if len(errors) == len(services):
+        raise UsageError("\n".join(errors), parsed.args[0])
     return ScaleCommand(tuple(services))
 
 
-def task_list_syntax(script: ScriptFunction, min_args: int, max_args: int | None) -> Syntax:
-    """Return the syntax of `ps`."""
+def build_task_list_syntax(script: ScriptFunction, min_args: int, max_args: int | None) -> Syntax:
+    """Return the syntax of a `ps` command, which lists tasks."""
     flags = Flag("no-trunc", "switch"), Flag("no-resolve", "switch")
-    return list_syntax(script, *flags, min_args=min_args, max_args=max_args)
+    return build_list_syntax(script, *flags, min_args=min_args, max_args=max_args)
 
 
 GROUP = Group(
     "service",
     {
-        "create": Syntax(_create, FlagSet(*CREATE_FLAGS, interspersed=False), 1, None),
-        "update": Syntax(_update, FlagSet(*UPDATE_FLAGS), 1, 1),
-        "scale": Syntax(_scale, FlagSet(DETACH, QUIET), 1, None),
+        "create": Syntax(_make_create_command, FlagSet(*CREATE_FLAGS, interspersed=False), 1, None),
+        "update": Syntax(_make_update_command, FlagSet(*UPDATE_FLAGS), 1, 1),
+        "scale": Syntax(_make_scale_command, FlagSet(DETACH, QUIET), 1, None),
         "rollback": Syntax(
             lambda parsed: UpdateCommand(parsed.args[0], rollback=True),
             FlagSet(DETACH, QUIET),
             1,
             1,
         ),
-        "rm": remove_syntax("service"),
+        "rm": build_remove_syntax("service"),
         "logs": LOGS,
-        "ls": list_syntax(_list),
-        "ps": task_list_syntax(_tasks, 1, None),
-        "inspect": inspect_syntax("service", _inspect, PRETTY),
+        "ls": build_list_syntax(_list_services),
+        "ps": build_task_list_syntax(_list_service_tasks, 1, None),
+        "inspect": build_inspect_syntax("service", _inspect_services, PRETTY),
     },
     aliases={"list": "ls", "remove": "rm"},
 )

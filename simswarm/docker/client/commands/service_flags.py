@@ -1,12 +1,13 @@
-"""The flags of `docker service create` and `docker service update`, and the change they make.
+"""Defines the flags of `docker service create` and `update`, and converts them to a change.
 
-The two commands know the same settings; `update` has an `-add` and an `-rm` form for lists.
+Both commands have the same settings; for lists, `update` has an `-add` and an `-rm` flag.
 
-Options of the container's inside (user, capabilities, DNS, kernel limits, logs) have no effect on a
-simulated container that runs: they are checked, shown, and make new tasks when they change.
+Container runtime options (user, capabilities, DNS, ulimits, logging) do not affect a running
+simulated container. They are validated and displayed, and changing them replaces the tasks.
+
+The resulting specs are built in `new_services.py` and `spec_changes.py`.
 
 Source: docker/cli cli/command/service/opts.go (addServiceFlags), create.go, update.go.
-Not here: the resulting specs (`new_services.py`, `spec_changes.py`).
 """
 
 from __future__ import annotations
@@ -35,12 +36,12 @@ from simswarm.docker.flags import (
     BadValue,
     Flag,
     Kind,
-    Parsed,
+    ParsedArguments,
     UsageError,
-    one_of,
-    quoted,
+    go_quote,
+    make_choice_parser,
 )
-from simswarm.docker.shell_words import shell_words
+from simswarm.docker.shell_words import split_shell_words
 from simswarm.swarm.base.engine import Ulimit
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.networks import NetworkReference
@@ -63,13 +64,13 @@ _ULIMITS = (
 )
 
 
-def _network(text: str) -> NetworkReference:
-    """`front`, or `name=front,alias=shop`; docker turns the long form into lower case."""
+def _parse_network_flag(text: str) -> NetworkReference:
+    """Parse `--network`: `front`, or `name=front,alias=shop`. Docker lowercases the long form."""
     if not values.LONG_FORM.search(text):
         return NetworkReference(text)
     name, aliases, options = "", list[str](), dict[str, str]()
-    for part in values.comma_separated(text):
-        key, equals, value = (one.strip().lower() for one in part.partition("="))
+    for part in values.split_comma_separated(text):
+        key, equals, value = (piece.strip().lower() for piece in part.partition("="))
         if not equals:
             raise BadValue(f"invalid field {part}")
         match key:
@@ -78,12 +79,12 @@ def _network(text: str) -> NetworkReference:
             case "alias":
                 aliases.append(value)
             case "driver-opt":
-                key, equals, value = (one.strip() for one in value.partition("="))
+                key, equals, value = (piece.strip() for piece in value.partition("="))
                 if not equals:
                     raise BadValue("invalid key value pair format in driver options")
                 options[key] = value
             case "ip" | "ip6":
-                pass  # for single containers
+                pass  # these apply only to standalone containers
             case _:
                 raise BadValue(f"invalid field key {key}")
     if not name:
@@ -91,59 +92,59 @@ def _network(text: str) -> NetworkReference:
     return NetworkReference(name, tuple(aliases), labels(options))
 
 
-def _host(text: str) -> str:
+def _parse_extra_host(text: str) -> str:
     """Convert `name:address` or `name=address` to the engine's `address name`."""
     name, separator, address = text.partition("=" if "=" in text else ":")
     if not separator or not name or ":" in name:
-        raise BadValue(f"bad format for add-host: {quoted(text)}")
+        raise BadValue(f"bad format for add-host: {go_quote(text)}")
     address = re.sub(r"^\[(.+)\]$", r"\1", address)
-    if address != "host-gateway" and _ip(address) is None:
-        raise BadValue(f"invalid IP address in add-host: {quoted(address)}")
+    if address != "host-gateway" and _normalize_ip(address) is None:
+        raise BadValue(f"invalid IP address in add-host: {go_quote(address)}")
     return f"{address} {name}"
 
 
-def _mount(text: str) -> Mount:
-    found = values.mount(text)
-    if found.kind not in (*values.MOUNT_KINDS, CLUSTER):  # which the swarm may refuse
-        raise BadRequest(f'Error response from daemon: invalid MountType: "{found.kind}"')
-    spread = dict(found.options).get("bind.propagation", "")
-    if spread and spread not in _PROPAGATIONS:
-        raise BadRequest(f'Error response from daemon: invalid MountPropagation: "{spread}"')
-    if found.source.startswith("."):  # as clients since 23 do; the working directory is the root
-        return replace(found, source=posixpath.normpath(f"/{found.source}"))
-    return found
+def _parse_mount(text: str) -> Mount:
+    mount = values.parse_mount(text)
+    if mount.kind not in (*values.MOUNT_KINDS, CLUSTER):  # the swarm may still refuse CLUSTER
+        raise BadRequest(f'Error response from daemon: invalid MountType: "{mount.kind}"')
+    propagation = dict(mount.options).get("bind.propagation", "")
+    if propagation and propagation not in _PROPAGATIONS:
+        raise BadRequest(f'Error response from daemon: invalid MountPropagation: "{propagation}"')
+    if mount.source.startswith("."):  # as clients since 23 do; the working directory is the root
+        return replace(mount, source=posixpath.normpath(f"/{mount.source}"))
+    return mount
 
 
 _PROPAGATIONS = ("private", "rprivate", "shared", "rshared", "slave", "rslave")
 
 
-def _address(text: str) -> str:
-    found = _ip(text)
-    if found is None:
+def _parse_address(text: str) -> str:
+    address = _normalize_ip(text)
+    if address is None:
         raise BadValue(f"{text} is not an ip address")
-    return found
+    return address
 
 
-def _ip(text: str) -> str | None:
-    """Return an IP address in its usual form; None: it is none."""
+def _normalize_ip(text: str) -> str | None:
+    """Return an IP address in canonical form, or None if `text` is not an IP address."""
     try:
-        found = ipaddress.ip_address(text.strip())
+        address = ipaddress.ip_address(text.strip())
     except ValueError:
         return None
-    return None if "%" in text else str(getattr(found, "ipv4_mapped", None) or found)
+    return None if "%" in text else str(getattr(address, "ipv4_mapped", None) or address)
 
 
-def _domain(text: str) -> str:
+def _parse_domain_name(text: str) -> str:
     text = text.strip(" ")
-    found = _DOMAIN.fullmatch(text)
+    match = _DOMAIN.fullmatch(text)
     if text == ".":
         return text
-    if found is None or not re.search("[a-zA-Z]", text) or len(found[1]) >= 255:
+    if match is None or not re.search("[a-zA-Z]", text) or len(match[1]) >= 255:
         raise BadValue(f"{text} is not a valid domain")
-    return found[1]
+    return match[1]
 
 
-def _credential_spec(text: str) -> str:
+def _parse_credential_spec(text: str) -> str:
     if text and not text.startswith(("config://", "file://", "registry://")):
         raise BadValue(
             "invalid credential spec: value must be prefixed with "
@@ -157,25 +158,25 @@ def _credential_spec(text: str) -> str:
     return text
 
 
-def _ulimit(text: str) -> Ulimit:
-    """`nofile=1024:2048`."""
-    name, equals, both = text.partition("=")
+def _parse_ulimit(text: str) -> Ulimit:
+    """Parse `--ulimit NAME=SOFT[:HARD]`, such as `nofile=1024:2048`."""
+    name, equals, limits = text.partition("=")
     if not equals:
         raise BadValue(f"invalid ulimit argument: {text}")
     if name not in _ULIMITS:
         raise BadValue(f"invalid ulimit type: {name}")
-    if both.count(":") > 1:
+    if limits.count(":") > 1:
         raise BadValue(
-            f"too many limit value arguments - {both}, can only have up to two, `soft[:hard]`"
+            f"too many limit value arguments - {limits}, can only have up to two, `soft[:hard]`"
         )
-    soft, _, hard = both.partition(":")
-    found = Ulimit(name, values.integer(soft), values.integer(hard or soft))
-    above = "ulimit soft limit must be less than or equal to hard limit"
-    if found.hard != -1 and found.soft == -1:
-        raise BadValue(f"{above}: soft: -1 (unlimited), hard: {found.hard}")
-    if found.hard != -1 and found.soft > found.hard:
-        raise BadValue(f"{above}: {found.soft} > {found.hard}")
-    return found
+    soft, _, hard = limits.partition(":")
+    ulimit = Ulimit(name, values.parse_integer(soft), values.parse_integer(hard or soft))
+    error = "ulimit soft limit must be less than or equal to hard limit"
+    if ulimit.hard != -1 and ulimit.soft == -1:
+        raise BadValue(f"{error}: soft: -1 (unlimited), hard: {ulimit.hard}")
+    if ulimit.hard != -1 and ulimit.soft > ulimit.hard:
+        raise BadValue(f"{error}: {ulimit.soft} > {ulimit.hard}")
+    return ulimit
 
 
 # ── the flags ────────────────────────────────────────────────────────────────────────────────
@@ -183,50 +184,52 @@ def _ulimit(text: str) -> Ulimit:
 Reader = Callable[[str], Any]
 _ACTIONS = {action.name.lower(): action for action in FailureAction}
 _ORDERS = {order.name.lower().replace("_", "-"): order for order in UpdateOrder}
-_CONDITIONS = {one.name.lower().replace("_", "-"): one for one in RestartCondition}
+_CONDITIONS = {
+    condition.name.lower().replace("_", "-"): condition for condition in RestartCondition
+}
 _MODES = {"vip": EndpointMode.VIP, "dnsrr": EndpointMode.DNSRR}
-# an empty word means the default
+# an empty value selects the default
 _ACTIONS[""], _ORDERS[""] = FailureAction.PAUSE, UpdateOrder.STOP_FIRST
 _CONDITIONS[""], _MODES[""] = RestartCondition.ANY, EndpointMode.VIP
 
 
-_MODE = one_of(_MODES, 'invalid resolution mode: "{}"')
+_MODE = make_choice_parser(_MODES, 'invalid resolution mode: "{}"')
 _POLICY: Mapping[str, Reader] = {
     "parallelism": values.unsigned,
-    "delay": values.duration,
+    "delay": values.parse_duration,
     # the message is the same for rollbacks
-    "failure-action": one_of(_ACTIONS, "unrecognized update failure action {}"),
-    "monitor": values.duration,
-    "max-failure-ratio": values.ratio,
-    "order": one_of(_ORDERS, "unrecognized update order {}"),
+    "failure-action": make_choice_parser(_ACTIONS, "unrecognized update failure action {}"),
+    "monitor": values.parse_duration,
+    "max-failure-ratio": values.parse_ratio,
+    "order": make_choice_parser(_ORDERS, "unrecognized update order {}"),
 }
 _SETTINGS: Mapping[str, tuple[str, Reader]] = {
-    "entrypoint": ("task.container.command", shell_words),
+    "entrypoint": ("task.container.command", split_shell_words),
     "hostname": ("task.container.hostname", str),
-    "stop-grace-period": ("task.container.stop_grace", values.duration),
+    "stop-grace-period": ("task.container.stop_grace", values.parse_duration),
     "stop-signal": ("task.container.stop_signal", str),
     "health-cmd": (f"{HEALTH}.test", lambda text: ("CMD-SHELL", text) if text else ()),
-    "health-interval": (f"{HEALTH}.interval", values.non_negative_duration),
-    "health-timeout": (f"{HEALTH}.timeout", values.non_negative_duration),
-    "health-retries": (f"{HEALTH}.retries", values.integer),
-    "health-start-period": (f"{HEALTH}.start_period", values.non_negative_duration),
-    "health-start-interval": (f"{HEALTH}.start_interval", values.non_negative_duration),
+    "health-interval": (f"{HEALTH}.interval", values.parse_non_negative_duration),
+    "health-timeout": (f"{HEALTH}.timeout", values.parse_non_negative_duration),
+    "health-retries": (f"{HEALTH}.retries", values.parse_integer),
+    "health-start-period": (f"{HEALTH}.start_period", values.parse_non_negative_duration),
+    "health-start-interval": (f"{HEALTH}.start_interval", values.parse_non_negative_duration),
     "user": (f"{OPTIONS}.user", str),
     "workdir": (f"{OPTIONS}.directory", str),
     "isolation": (f"{OPTIONS}.isolation", str),
-    "oom-score-adj": (f"{OPTIONS}.oom_score_adj", values.integer),
-    "limit-pids": (f"{OPTIONS}.pids", values.integer),
-    "limit-cpu": ("task.limits.nano_cpus", values.nano_cpus),
-    "limit-memory": ("task.limits.memory_bytes", values.size),
-    "reserve-cpu": ("task.reservations.nano_cpus", values.nano_cpus),
-    "reserve-memory": ("task.reservations.memory_bytes", values.size),
+    "oom-score-adj": (f"{OPTIONS}.oom_score_adj", values.parse_integer),
+    "limit-pids": (f"{OPTIONS}.pids", values.parse_integer),
+    "limit-cpu": ("task.limits.nano_cpus", values.parse_nano_cpus),
+    "limit-memory": ("task.limits.memory_bytes", values.parse_size),
+    "reserve-cpu": ("task.reservations.nano_cpus", values.parse_nano_cpus),
+    "reserve-memory": ("task.reservations.memory_bytes", values.parse_size),
     "restart-condition": (
         "task.restart.condition",
-        one_of(_CONDITIONS, 'invalid RestartCondition: "{}"'),
+        make_choice_parser(_CONDITIONS, 'invalid RestartCondition: "{}"'),
     ),
-    "restart-delay": ("task.restart.delay", values.duration),
+    "restart-delay": ("task.restart.delay", values.parse_duration),
     "restart-max-attempts": ("task.restart.max_attempts", values.unsigned),
-    "restart-window": ("task.restart.window", values.duration),
+    "restart-window": ("task.restart.window", values.parse_duration),
     "replicas-max-per-node": ("task.placement.max_replicas", values.unsigned),
     "endpoint-mode": ("endpoint.mode", _MODE),
     **{
@@ -235,10 +238,10 @@ _SETTINGS: Mapping[str, tuple[str, Reader]] = {
         for name, read in _POLICY.items()
     },
 }
-"""Flag → path in the spec, and how to parse the value."""
+"""Maps each single-valued flag to the spec field that it sets and the parser for its value."""
 _ONLY_UPDATE: Mapping[str, tuple[str, Reader]] = {
     "image": ("task.container.image", str),
-    "args": ("task.container.args", shell_words),
+    "args": ("task.container.args", split_shell_words),
 }
 _SWITCHES = {
     "init": f"{OPTIONS}.init",
@@ -247,106 +250,124 @@ _SWITCHES = {
 }
 GENERIC = "task.reservations.generic"
 _LISTS: Mapping[str, tuple[str, Reader, Reader]] = {
-    "label": ("labels", values.label, str),
-    "container-label": ("task.container.labels", values.label, str),
-    "env": ("task.container.env", values.variable, str),
-    "mount": ("task.container.mounts", _mount, str),
-    "secret": ("task.container.secrets", partial(values.reference, kind="secret"), str),
-    "config": ("task.container.configs", partial(values.reference, kind="config"), str),
+    "label": ("labels", values.parse_label, str),
+    "container-label": ("task.container.labels", values.parse_label, str),
+    "env": ("task.container.env", values.validate_env_variable, str),
+    "mount": ("task.container.mounts", _parse_mount, str),
+    "secret": (
+        "task.container.secrets",
+        partial(values.parse_secret_or_config_reference, kind="secret"),
+        str,
+    ),
+    "config": (
+        "task.container.configs",
+        partial(values.parse_secret_or_config_reference, kind="config"),
+        str,
+    ),
     "group": (f"{OPTIONS}.groups", str, str),
-    "host": (f"{OPTIONS}.hosts", _host, str),
-    "dns": (f"{OPTIONS}.nameservers", _address, str),
+    "host": (f"{OPTIONS}.hosts", _parse_extra_host, str),
+    "dns": (f"{OPTIONS}.nameservers", _parse_address, str),
     "dns-option": (f"{OPTIONS}.dns_options", str, str),
-    "dns-search": (f"{OPTIONS}.dns_search", _domain, str),
-    "sysctl": (f"{OPTIONS}.sysctls", values.key_value, str),
-    "ulimit": (f"{OPTIONS}.ulimits", _ulimit, str),
-    "generic-resource": (GENERIC, values.generic_resource, str),
+    "dns-search": (f"{OPTIONS}.dns_search", _parse_domain_name, str),
+    "sysctl": (f"{OPTIONS}.sysctls", values.parse_key_value, str),
+    "ulimit": (f"{OPTIONS}.ulimits", _parse_ulimit, str),
+    "generic-resource": (GENERIC, values.validate_generic_resource, str),
     "constraint": ("task.placement.constraints", str, str),
-    "placement-pref": ("task.placement.preferences", values.spread, values.spread),
-    "publish": ("endpoint.ports", values.ports, values.ports),
-    "network": (NETWORKS, _network, str),
+    "placement-pref": (
+        "task.placement.preferences",
+        values.parse_spread_preference,
+        values.parse_spread_preference,
+    ),
+    "publish": ("endpoint.ports", values.parse_published_ports, values.parse_published_ports),
+    "network": (NETWORKS, _parse_network_flag, str),
 }
-"""Flag → path in the spec, and how to parse items to add and to remove. `update` has an `-add` and
-an `-rm` form of each."""
+"""Maps each list-valued flag to its spec field and the parsers for added and removed items.
 
-_LETTERS = {"user": "u", "workdir": "w", "tty": "t", "label": "l", "env": "e", "publish": "p"}
+In `docker service update`, each of these flags has an `-add` and an `-rm` variant.
+"""
 
-
-def _flag(name: str, check: Reader | None = None, kind: Kind = "text") -> Flag:
-    return Flag(name, kind, _LETTERS.get(name, ""), check=check)
+_SHORTHANDS = {"user": "u", "workdir": "w", "tty": "t", "label": "l", "env": "e", "publish": "p"}
 
 
-_BOTH = (
-    *(_flag(name, read) for name, (_, read) in _SETTINGS.items()),
-    _flag("replicas", values.unsigned),
-    _flag("max-concurrent", values.unsigned),
-    _flag("log-driver"),
-    _flag("log-opt", values.variable),
-    _flag("cap-add"),
-    _flag("cap-drop"),
-    _flag("credential-spec", _credential_spec),
-    *(_flag(name, kind="switch") for name in _SWITCHES),
-    _flag("no-healthcheck", kind="switch"),
-    _flag("no-resolve-image", kind="switch"),
-    _flag("with-registry-auth", kind="switch"),
+def _make_flag(name: str, check: Reader | None = None, kind: Kind = "text") -> Flag:
+    return Flag(name, kind, _SHORTHANDS.get(name, ""), check=check)
+
+
+_COMMON_FLAGS = (
+    *(_make_flag(name, read) for name, (_, read) in _SETTINGS.items()),
+    _make_flag("replicas", values.unsigned),
+    _make_flag("max-concurrent", values.unsigned),
+    _make_flag("log-driver"),
+    _make_flag("log-opt", values.validate_env_variable),
+    _make_flag("cap-add"),
+    _make_flag("cap-drop"),
+    _make_flag("credential-spec", _parse_credential_spec),
+    *(_make_flag(name, kind="switch") for name in _SWITCHES),
+    _make_flag("no-healthcheck", kind="switch"),
+    _make_flag("no-resolve-image", kind="switch"),
+    _make_flag("with-registry-auth", kind="switch"),
     DETACH,
     QUIET,
 )
 CREATE_FLAGS = (
-    *_BOTH,
-    *(_flag(name, add) for name, (_, add, _) in _LISTS.items()),
-    *map(_flag, ("name", "mode", "env-file")),
+    *_COMMON_FLAGS,
+    *(_make_flag(name, add) for name, (_, add, _) in _LISTS.items()),
+    *map(_make_flag, ("name", "mode", "env-file")),
 )
 UPDATE_FLAGS = (
-    *_BOTH,
-    *(_flag(name, read) for name, (_, read) in _ONLY_UPDATE.items()),
-    *(_flag(f"{name}-add", add) for name, (_, add, _) in _LISTS.items()),
-    *(_flag(f"{name}-rm", remove) for name, (_, _, remove) in _LISTS.items()),
-    _flag("force", kind="switch"),
-    _flag("rollback", kind="switch"),
+    *_COMMON_FLAGS,
+    *(_make_flag(name, read) for name, (_, read) in _ONLY_UPDATE.items()),
+    *(_make_flag(f"{name}-add", add) for name, (_, add, _) in _LISTS.items()),
+    *(_make_flag(f"{name}-rm", remove) for name, (_, _, remove) in _LISTS.items()),
+    _make_flag("force", kind="switch"),
+    _make_flag("rollback", kind="switch"),
 )
 
 
-def service_change(parsed: Parsed, *, is_update: bool) -> ServiceChange:
-    """Convert the flags of `create` or `update` to a change."""
+def parse_service_change(parsed: ParsedArguments, *, is_update: bool) -> ServiceChange:
+    """Convert the flags of `service create` or `service update` to a `ServiceChange`."""
     readers = {**_SETTINGS, **_ONLY_UPDATE}
-    if not is_update:  # only here docker takes capital letters
+    if not is_update:  # only `create` accepts the endpoint mode in upper case
         readers["endpoint-mode"] = ("endpoint.mode", lambda text: _MODE(text.lower()))
-    settings = {path: parsed.one(flag, read) for flag, (path, read) in readers.items()}
-    settings |= {path: parsed.switch(flag) for flag, path in _SWITCHES.items()}
+    settings = {path: parsed.convert_last(flag, read) for flag, (path, read) in readers.items()}
+    settings |= {path: parsed.get_optional_bool(flag) for flag, path in _SWITCHES.items()}
     if not is_update:
         settings[_SWITCHES["init"]] = parsed.is_set("init")
     add = "-add" if is_update else ""
     lists = {
-        path: ListChange(parsed.each(flag + add, read), parsed.each(f"{flag}-rm", read_gone))
-        for flag, (path, read, read_gone) in _LISTS.items()
+        path: ListChange(
+            parsed.convert_all(flag + add, read), parsed.convert_all(f"{flag}-rm", read_removal)
+        )
+        for flag, (path, read, read_removal) in _LISTS.items()
     }
     ports = lists["endpoint.ports"]
     lists["endpoint.ports"] = ListChange(tuple(chain(*ports.add)), tuple(chain(*ports.rm)))
     lists[OPTIONS] = ListChange(parsed.all("cap-add"), parsed.all("cap-drop"))
     for kind in KINDS:
-        _check_references(kind, lists[f"task.container.{kind}s"].add)
+        _check_duplicate_targets(kind, lists[f"task.container.{kind}s"].add)
     try:
-        generic = values.generic_resources(lists[GENERIC].add)
+        generic = values.parse_generic_resources(lists[GENERIC].add)
     except BadRequest as error:
         raise UsageError(str(error), "--generic-resource") from None
     lists[GENERIC] = replace(lists[GENERIC], add=generic)
     return ServiceChange(
         without_none(settings),
         {path: change for path, change in lists.items() if change != ListChange()},
-        replicas=parsed.one("replicas", values.replicas),
-        max_concurrent=parsed.one("max-concurrent", values.replicas),
+        replicas=parsed.convert_last("replicas", values.parse_replicas),
+        max_concurrent=parsed.convert_last("max-concurrent", values.parse_replicas),
         force=parsed.is_set("force"),
-        no_health_check=parsed.switch("no-healthcheck"),
+        no_health_check=parsed.get_optional_bool("no-healthcheck"),
         log_driver=parsed.last("log-driver") or "",
         log_options=parsed.all("log-opt"),
-        credential_spec=parsed.one("credential-spec", _credential_spec),
+        credential_spec=parsed.convert_last("credential-spec", _parse_credential_spec),
     )
 
 
-def _check_references(kind: str, added: Sequence[Reference]) -> None:
+def _check_duplicate_targets(kind: str, added: Sequence[Reference]) -> None:
     files: list[str | None] = []
-    for one in added:
-        if one.file in files:
-            raise UsageError(f"duplicate {kind} target for {one.name} not allowed", f"--{kind}")
-        files.append(one.file)
+    for reference in added:
+        if reference.file in files:
+            raise UsageError(
+                f"duplicate {kind} target for {reference.name} not allowed", f"--{kind}"
+            )
+        files.append(reference.file)

@@ -1,7 +1,9 @@
-"""The commands `docker stack …`. The engine knows no stacks: they are labels on objects.
+"""Implements the `docker stack` commands.
 
-Source: docker/cli cli/command/stack; engine answers as recorded.
-Not here: reading stack files (`CommandContext.stack`), deploying them (`deploy.py`).
+The engine has no stack object: a stack is a label on services, networks, secrets and configs. Stack
+files are read by `CommandContext.stack` and deployed by `deploy.py`.
+
+Source: docker/cli cli/command/stack; recorded engine responses.
 """
 
 from __future__ import annotations
@@ -10,22 +12,35 @@ from collections.abc import Sequence
 from typing import TypeVar, cast, get_args
 
 from simswarm.docker.client import operations
-from simswarm.docker.client.command import Command, CommandContext, Group, Syntax, scripted
+from simswarm.docker.client.command import (
+    Command,
+    CommandContext,
+    Group,
+    Syntax,
+    make_script_factory,
+)
 from simswarm.docker.client.commands.service import (
-    services_with_numbers,
-    task_list_syntax,
-    task_table,
+    build_task_list_syntax,
+    format_task_table,
+    services_with_task_counts,
 )
 from simswarm.docker.client.deploy import ResolveImage, deploy
-from simswarm.docker.client.filters import SERVICES, select
-from simswarm.docker.client.formatters.services import service_list, stack_list
-from simswarm.docker.client.formatters.stack_config import stack_config
-from simswarm.docker.client.objects import list_syntax
-from simswarm.docker.client.script import Script, Warn, ask, conversation, finish, run_all
-from simswarm.docker.compose.model import Config, Purpose, Remark, StackRefusal
+from simswarm.docker.client.filters import SERVICES, apply_filters
+from simswarm.docker.client.formatters.services import format_service_list, format_stack_list
+from simswarm.docker.client.formatters.stack_config import format_stack_config
+from simswarm.docker.client.objects import build_list_syntax
+from simswarm.docker.client.script import (
+    Script,
+    StderrWarning,
+    conversation,
+    return_output_or_raise,
+    run_all,
+    send_request,
+)
+from simswarm.docker.compose.model import Config, Purpose, StackRefusal, StackWarning
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.docker.errors import Refusal
-from simswarm.docker.flags import DETACH, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
+from simswarm.docker.flags import DETACH, FORMAT, QUIET, Flag, FlagSet, ParsedArguments, UsageError
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import Value, label, replace
 from simswarm.swarm.model.objects import Network, SecretOrConfig, Service
@@ -36,22 +51,22 @@ T = TypeVar("T", bound=Service | SecretOrConfig | Network)
 
 
 class DeployCommand(Value, frozen=True):
-    """`docker stack deploy`."""
+    """The `docker stack deploy` command."""
 
     stack: str
     files: tuple[str, ...]
-    """Docker merges them."""
+    """The stack files, which are merged in order."""
     prune: bool = False
     resolve_image: ResolveImage = "always"
     is_detached: bool = False
-    """True if `--detach` is given, not assumed."""
+    """True if `--detach` was given explicitly, which suppresses Docker's warning about it."""
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Read the files, then create or update what they declare."""
-        config = yield from _read(self.files, context)
-        if not self.is_detached and (version(config.client) or _DETACHES) >= _DETACHES:
-            config = replace(config, remarks=(*config.remarks, Remark(_DETACHED)))
+        """Read the stack files, then create or update the objects that they declare."""
+        config = yield from _read_stack(self.files, context)
+        if not self.is_detached and (version(config.client) or _DETACH_SINCE) >= _DETACH_SINCE:
+            config = replace(config, remarks=(*config.remarks, StackWarning(_DETACH_WARNING)))
         return (
             yield from deploy(
                 config,
@@ -66,68 +81,77 @@ class DeployCommand(Value, frozen=True):
 
 
 class ConfigCommand(Value, frozen=True):
-    """`docker stack config`."""
+    """The `docker stack config` command."""
 
     files: tuple[str, ...]
     purpose: Purpose
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Read the files and print the result; no node is asked."""
-        return stack_config((yield from _read(self.files, context)))
+        """Read and merge the stack files, and print the result without contacting a node."""
+        return format_stack_config((yield from _read_stack(self.files, context)))
 
 
-def _read(files: Sequence[str], context: CommandContext) -> Script[Config]:
+def _read_stack(files: Sequence[str], context: CommandContext) -> Script[Config]:
     try:
-        return context.stack(files)
+        return context.load_stack(files)
     except StackRefusal as refusal:
         for remark in refusal.remarks:
-            yield Warn(remark.text)
+            yield StderrWarning(remark.text)
         raise Refusal(refusal.message) from None
 
 
-_DETACHES = (26,)
+_DETACH_SINCE = (26,)
 """The first client whose `stack deploy` has `--detach`."""
-_DETACHED = (
+_DETACH_WARNING = (
     "Since --detach=false was not specified, tasks will be created in the background.\n"
     "In a future release, --detach=false will become the default."
 )
 
 
-def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
-    """Count services by their label."""
+def _list_stacks(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    """List the stacks with their service counts, based on the services' namespace label."""
     counts: dict[str, int] = {}
-    for service in (yield from operations.services()):
+    for service in (yield from operations.list_services()):
         stack = label(service.spec.labels, NAMESPACE_LABEL)
         if stack is not None:
             counts[stack] = counts.get(stack, 0) + 1
-    return stack_list(counts, parsed.list_format, context.versions)
+    return format_stack_list(counts, parsed.list_format, context.versions)
 
 
-def _services(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = _of_stack((yield from operations.services()), parsed.args[0])
-    shown = services_with_numbers(services, (yield from operations.tasks()))
-    kept = select(shown, parsed.filters, SERVICES)
-    return service_list(kept, parsed.list_format) if kept else _NOTHING.format(parsed.args[0])
+def _list_stack_services(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    services = _filter_by_stack((yield from operations.list_services()), parsed.args[0])
+    items = services_with_task_counts(services, (yield from operations.list_tasks()))
+    matching = apply_filters(items, parsed.filters, SERVICES)
+    return (
+        format_service_list(matching, parsed.list_format)
+        if matching
+        else _NOTHING_FOUND.format(parsed.args[0])
+    )
 
 
-def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = yield from operations.services()
-    tasks = yield from operations.tasks()
-    nodes = yield from operations.nodes()
-    mine = [one.id for one in _of_stack(services, parsed.args[0])]
-    tasks = [one for one in tasks if one.service_id in mine]
+def _list_stack_tasks(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    services = yield from operations.list_services()
+    tasks = yield from operations.list_tasks()
+    nodes = yield from operations.list_nodes()
+    service_ids = [service.id for service in _filter_by_stack(services, parsed.args[0])]
+    tasks = [task for task in tasks if task.service_id in service_ids]
     if not tasks:
         raise Refusal(f"nothing found in stack: {parsed.args[0]}")
-    return task_table(parsed, context, tasks, services, nodes)
+    return format_task_table(parsed, context, tasks, services, nodes)
 
 
-_NOTHING = "Nothing found in stack: {}"
+_NOTHING_FOUND = "Nothing found in stack: {}"
 
 
 def find_missing_stack(output: str) -> str:
-    """Return the line of an output that reports an unknown stack, for which Docker exits with 0."""
-    return next((line for line in output.splitlines() if line.startswith(_NOTHING.format(""))), "")
+    """Return the "Nothing found in stack" line of a command's output, or "" if there is none.
+
+    Docker exits with status 0 in that case, so the output is the only sign of an unknown stack.
+    """
+    return next(
+        (line for line in output.splitlines() if line.startswith(_NOTHING_FOUND.format(""))), ""
+    )
 
 
 def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
@@ -135,46 +159,51 @@ def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
     removals: list[tuple[str, str, Request]] = []
     for kind in ("service", "secret", "config", "network"):
         find, request = operations.REMOVALS[kind]
-        listing = operations.networks(context.network_copies) if kind == "network" else find()
-        found = _of_stack((yield from listing), stack)
+        listing = operations.list_networks(context.network_copies) if kind == "network" else find()
+        items = _filter_by_stack((yield from listing), stack)
         removals += [
-            (f"{kind} {one.spec.name}", f"{kind} {one.id}", request(one.id, False)) for one in found
+            (f"{kind} {item.spec.name}", f"{kind} {item.id}", request(item.id, False))
+            for item in items
         ]
     if not removals:
-        return _NOTHING.format(stack)
+        return _NOTHING_FOUND.format(stack)
     errors = []
-    for _, what, removal in removals:
+    for _, description, removal in removals:
         try:
-            yield from ask(removal, Removed)
+            yield from send_request(removal, Removed)
         except Refusal as refusal:
-            errors.append(f"Failed to remove {what}: {refusal.error}")
+            errors.append(f"Failed to remove {description}: {refusal.error}")
     if errors:
         errors.append(f"Failed to remove some resources from stack: {stack}")
-    return finish("\n".join(f"Removing {what}" for what, _, _ in removals), "\n".join(errors))
+    return return_output_or_raise(
+        "\n".join(f"Removing {description}" for description, _, _ in removals), "\n".join(errors)
+    )
 
 
-def _remove(parsed: Parsed, context: CommandContext) -> Script[str]:
+def _remove_stacks(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     return run_all(*(_remove_stack(name, context) for name in parsed.args), keep_going=True)
 
 
-def _of_stack(items: Sequence[T], stack: str) -> list[T]:
-    return [one for one in items if label(one.spec.labels, NAMESPACE_LABEL) == stack]
+def _filter_by_stack(items: Sequence[T], stack: str) -> list[T]:
+    return [item for item in items if label(item.spec.labels, NAMESPACE_LABEL) == stack]
 
 
-def _files(parsed: Parsed) -> tuple[str, ...]:
+def _get_compose_files(parsed: ParsedArguments) -> tuple[str, ...]:
     files = tuple(file for text in parsed.all("compose-file") if text for file in text.split(","))
     if not files:
         raise UsageError("Please specify a Compose file (with --compose-file)")
     return files
 
 
-def _config(parsed: Parsed) -> Command:
+def _make_config_command(parsed: ParsedArguments) -> Command:
     is_raw = parsed.is_set("skip-interpolation")
-    return ConfigCommand(_files(parsed), "config without variables" if is_raw else "config")
+    return ConfigCommand(
+        _get_compose_files(parsed), "config without variables" if is_raw else "config"
+    )
 
 
-def _deploy(parsed: Parsed) -> Command:
-    files = _files(parsed)
+def _make_deploy_command(parsed: ParsedArguments) -> Command:
+    files = _get_compose_files(parsed)
     resolve = parsed.last("resolve-image")
     if resolve is None:
         resolve = "always"
@@ -189,10 +218,10 @@ def _deploy(parsed: Parsed) -> Command:
     )
 
 
-def _checked(syntax: Syntax) -> Syntax:
-    """Add `--orchestrator`; check it and the names of stacks before a command is made."""
+def _with_stack_validation(syntax: Syntax) -> Syntax:
+    """Add `--orchestrator` to a syntax, and validate that flag and the stack names when parsing."""
 
-    def make(parsed: Parsed) -> Command:
+    def make(parsed: ParsedArguments) -> Command:
         orchestrator = parsed.last("orchestrator") or "swarm"
         if orchestrator in ("kubernetes", "all"):
             raise Unsupported(f"--orchestrator {orchestrator} of docker stack is not supported")
@@ -219,12 +248,18 @@ _DEPLOY = FlagSet(
 GROUP = Group(
     "stack",
     {
-        "config": Syntax(_config, FlagSet(_FILE, Flag("skip-interpolation", "switch"))),
-        "deploy": _checked(Syntax(_deploy, _DEPLOY, 1, 1)),
-        "ls": _checked(list_syntax(_list, usual=(FORMAT,))),
-        "services": _checked(list_syntax(_services, min_args=1, max_args=1)),
-        "ps": _checked(task_list_syntax(_tasks, 1, 1)),
-        "rm": _checked(Syntax(scripted(_remove), FlagSet(DETACH), 1, None)),
+        "config": Syntax(
+            _make_config_command, FlagSet(_FILE, Flag("skip-interpolation", "switch"))
+        ),
+        "deploy": _with_stack_validation(Syntax(_make_deploy_command, _DEPLOY, 1, 1)),
+        "ls": _with_stack_validation(build_list_syntax(_list_stacks, common_flags=(FORMAT,))),
+        "services": _with_stack_validation(
+            build_list_syntax(_list_stack_services, min_args=1, max_args=1)
+        ),
+        "ps": _with_stack_validation(build_task_list_syntax(_list_stack_tasks, 1, 1)),
+        "rm": _with_stack_validation(
+            Syntax(make_script_factory(_remove_stacks), FlagSet(DETACH), 1, None)
+        ),
     },
     aliases={"up": "deploy", "list": "ls", "remove": "rm", "down": "rm"},
 )

@@ -1,6 +1,6 @@
-"""The commands `docker swarm …`: tokens, keys, the root, settings of the whole swarm.
+"""Implements the `docker swarm` commands: membership, tokens, keys, root CA and cluster settings.
 
-Tokens and keys are shown to the user who asks for them, and nowhere else.
+Tokens and keys appear only in the output of the command that requests them.
 
 Source: docker/cli cli/command/swarm, as recorded on 20.10.24.
 """
@@ -15,24 +15,24 @@ from itertools import chain
 from typing import Any
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import with_port
+from simswarm.docker.api.object_json import with_default_port
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
     Command,
     CommandContext,
     Group,
-    Scripted,
+    ScriptedCommand,
     Syntax,
-    scripted,
+    make_script_factory,
 )
 from simswarm.docker.client.script import (
     Conversation,
     Script,
-    ask,
     conversation,
     expect_result,
-    prefixed,
     run_all,
+    run_with_error_prefix,
+    send_request,
 )
 from simswarm.docker.client.spec_changes import NodeChange
 from simswarm.docker.errors import FROM_DAEMON, Refusal
@@ -44,7 +44,7 @@ from simswarm.docker.flags import (
     BadValue,
     Flag,
     FlagSet,
-    Parsed,
+    ParsedArguments,
     UsageError,
 )
 from simswarm.swarm.base.errors import NotFound
@@ -52,7 +52,7 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.defaults import SUBNET_SIZE
 from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import Availability, ClusterSpec, ExternalCA, NodeRole
-from simswarm.swarm.pki.certificates import digest_of
+from simswarm.swarm.pki.certificates import compute_root_digest
 from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
@@ -71,9 +71,12 @@ from simswarm.swarm.wire.control import (
     UpdateCluster,
 )
 
-TOKEN_ASKED_FOR = re.compile(r"\$\(docker swarm join-token (?:-q|--quiet) (worker|manager)\)")
-"""Is replaced by the token when the command runs; until then it is `@worker` or `@manager`."""
-UNLOCK_WORDS = """To unlock a swarm manager after it restarts, run the `docker swarm unlock`
+TOKEN_SUBSTITUTION = re.compile(r"\$\(docker swarm join-token (?:-q|--quiet) (worker|manager)\)")
+"""Matches the shell substitution that fetches a join token.
+
+The parser replaces it by `@worker` or `@manager`, which is resolved when the command runs.
+"""
+UNLOCK_INSTRUCTIONS = """To unlock a swarm manager after it restarts, run the `docker swarm unlock`
 command and provide the following key:
 
     {}
@@ -84,83 +87,87 @@ will not be able to restart the manager.
 Settings = Mapping[str, Any]
 """Fields of `ClusterSpec` by name, with their new values."""
 SECOND_SWARM = (
-    "simswarm plays one swarm at a time, and there is one already: let this machine join it "
-    "(docker swarm join-token worker)"
+    "simswarm simulates one swarm at a time, and a swarm already exists: join this machine to it "
+    "instead (docker swarm join-token worker)"
 )
 
 
 def _get_cluster() -> Script[Cluster]:
-    return (yield from ask(GetCluster(), ClusterResult)).cluster
+    return (yield from send_request(GetCluster(), ClusterResult)).cluster
 
 
-def _info() -> Script[Info]:
-    return ask(GetInfo(), Info)
+def _fetch_info() -> Script[Info]:
+    return send_request(GetInfo(), Info)
 
 
 def _update_cluster(cluster: Cluster, spec: ClusterSpec, *rotate: Rotate) -> Script[Cluster]:
     request = UpdateCluster(cluster.id, cluster.meta.version, spec, rotate)
-    return (yield from ask(request, ClusterResult)).cluster
+    return (yield from send_request(request, ClusterResult)).cluster
 
 
-def _join_token(parsed: Parsed, context: CommandContext) -> Script[str]:
+def _run_join_token_command(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     role, quiet = parsed.args[0], parsed.is_set("quiet")
-    said = ""
+    notice = ""
     if parsed.is_set("rotate"):
-        which = Rotate.MANAGER_TOKEN if role == "manager" else Rotate.WORKER_TOKEN
+        rotation = Rotate.MANAGER_TOKEN if role == "manager" else Rotate.WORKER_TOKEN
         cluster = yield from _get_cluster()
-        yield from _update_cluster(cluster, cluster.spec, which)
-        said = "" if quiet else f"Successfully rotated {role} join token.\n"
-    return (yield from run_all(said, _show_join_token(role, quiet=quiet)))
+        yield from _update_cluster(cluster, cluster.spec, rotation)
+        notice = "" if quiet else f"Successfully rotated {role} join token.\n"
+    return (yield from run_all(notice, _show_join_token(role, quiet=quiet)))
 
 
 def _show_join_token(role: str, *, quiet: bool = False) -> Script[str]:
-    """Show a token, and the command with which a machine joins."""
+    """Return the `docker swarm join` command for a role, or only the token if `quiet`."""
     root_ca = (yield from _get_cluster()).root_ca
-    info = yield from _info()
-    managers = (yield from ask(ListNodes(), NodeList)).managers
+    info = yield from _fetch_info()
+    managers = (yield from send_request(ListNodes(), NodeList)).managers
     token = "" if root_ca is None else root_ca.token(NodeRole[role.upper()])
     if quiet or not token:
         return token
-    address = next((one.address for one in managers if one.node_id == info.node_id), info.name)
+    address = next(
+        (manager.address for manager in managers if manager.node_id == info.node_id), info.name
+    )
     return (
         f"To add a {role} to this swarm, run the following command:\n\n"
-        f"    docker swarm join --token {token} {with_port(address)}\n"
+        f"    docker swarm join --token {token} {with_default_port(address)}\n"
     )
 
 
-def _unlock_key(parsed: Parsed, context: CommandContext) -> Script[str]:
-    quiet, said = parsed.is_set("quiet"), ""
+def _run_unlock_key_command(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    quiet, notice = parsed.is_set("quiet"), ""
     if parsed.is_set("rotate"):
         cluster = yield from _get_cluster()
         cluster = yield from _update_cluster(cluster, cluster.spec, Rotate.UNLOCK_KEY)
         if not cluster.spec.autolock:
             raise Refusal("cannot rotate because autolock is not turned on")
         gap = "" if context.versions.is_at_least(28) else "\n"
-        said = "" if quiet else "Successfully rotated manager unlock key." + gap
-    return (yield from run_all(said, _show_unlock_key(context, quiet=quiet)))
+        notice = "" if quiet else "Successfully rotated manager unlock key." + gap
+    return (yield from run_all(notice, _show_unlock_key(context, quiet=quiet)))
 
 
 def _show_unlock_key(context: CommandContext, *, quiet: bool = False) -> Script[str]:
-    answered = yield from prefixed("could not fetch unlock key: ", ask(GetUnlockKey(), UnlockKey))
-    if not answered.key:
+    response = yield from run_with_error_prefix(
+        "could not fetch unlock key: ", send_request(GetUnlockKey(), UnlockKey)
+    )
+    if not response.key:
         raise Refusal("no unlock key is set")
     remember = "Remember" if context.versions.is_at_least(27) else "Please remember"
-    return answered.key if quiet else UNLOCK_WORDS.format(answered.key, remember)
+    return response.key if quiet else UNLOCK_INSTRUCTIONS.format(response.key, remember)
 
 
 class UnlockCommand(Value, frozen=True):
-    """`docker swarm unlock`: the key comes from stdin."""
+    """The `docker swarm unlock` command, which reads the key from stdin."""
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Send the key to the manager that is asked."""
+        """Send the unlock key to the manager that the client is connected to."""
         try:
-            key = context.read("-").decode(errors="replace").strip()
+            key = context.read_argument_file("-").decode(errors="replace").strip()
         except NotFound:
             key = ""
         result = yield UnlockSwarm(key)
         message = result.message if isinstance(result, CallFailed) else ""
-        if message.startswith(operations.NOT_A_MANAGER) and not (yield from _info()).bound:
+        if message.startswith(operations.NOT_A_MANAGER) and not (yield from _fetch_info()).bound:
             raise Refusal("Error: This node is not part of a swarm")
         if message == "swarm is not locked" or message.startswith(operations.NOT_A_MANAGER):
             raise Refusal("Error: swarm is not locked")
@@ -169,7 +176,7 @@ class UnlockCommand(Value, frozen=True):
 
 
 def _update_swarm(settings: Settings, context: CommandContext) -> Script[str]:
-    """Change the settings; show the unlock key if autolock was turned on."""
+    """Update the cluster settings, and print the unlock key if autolock was just enabled."""
     if not settings:
         return "Usage:  docker swarm update [OPTIONS]\n\nUpdate the swarm"
     cluster = yield from _get_cluster()
@@ -179,28 +186,28 @@ def _update_swarm(settings: Settings, context: CommandContext) -> Script[str]:
     return "Swarm updated."
 
 
-def _show_root() -> Script[str]:
+def _show_root_ca() -> Script[str]:
     root_ca = (yield from _get_cluster()).root_ca
     if root_ca is None or root_ca.rotation is not None:
         raise Refusal(_NO_CA)
     return root_ca.certificate.decode()
 
 
-def _rotate_root(
-    parsed: Parsed, context: CommandContext, lifetime: int, signers: tuple[ExternalCA, ...]
+def _rotate_root_ca(
+    parsed: ParsedArguments, context: CommandContext, lifetime: int, signers: tuple[ExternalCA, ...]
 ) -> Script[str]:
-    """Start the root's rotation without waiting for the nodes."""
+    """Start a root CA rotation, without waiting for it to complete."""
     files = (parsed.last("ca-cert"), parsed.last("ca-key"))
     try:
-        certificate, key = (context.read(file) if file else b"" for file in files)
+        certificate, key = (context.read_argument_file(file) if file else b"" for file in files)
     except NotFound as error:
         raise Refusal(error.message) from None
     cluster = yield from _get_cluster()
     spec = cluster.spec
     spec = replace(spec, certificate_lifetime=lifetime or spec.certificate_lifetime)
     if signers:
-        own = tuple(replace(one, certificate=certificate) for one in signers)
-        spec = replace(spec, external_cas=own)
+        external_cas = tuple(replace(signer, certificate=certificate) for signer in signers)
+        spec = replace(spec, external_cas=external_cas)
     if certificate:
         spec = replace(spec, signing_certificate=certificate, signing_key=key)
     else:
@@ -211,53 +218,67 @@ def _rotate_root(
     if root_ca is None:
         raise Refusal(_NO_CA)
     new = root_ca.certificate if root_ca.rotation is None else root_ca.rotation.certificate
-    return f"desired root digest: {digest_of(new)}"
+    return f"desired root digest: {compute_root_digest(new)}"
 
 
 _NO_CA = "No CA information available"
 
 
-def _init(
-    settings: Settings, availability: Availability, context: CommandContext, *, anew: bool
+def _init_swarm(
+    settings: Settings, availability: Availability, context: CommandContext, *, force_new: bool
 ) -> Script[str]:
-    """Create the swarm, then print how others join, and how to unlock it.
+    """Create the swarm, then print the join command and, with autolock, the unlock key.
 
-    Without settings the machine's own configuration applies. `anew`: start again from this
-    manager's state, because the majority is lost.
+    Without settings, the machine's own configuration applies. With `force_new`
+    (`--force-new-cluster`), the swarm is recovered from this manager's state after a loss of
+    quorum.
     """
     lock = (_show_unlock_key(context),) if settings.get("autolock") else ()
     return run_all(
-        (_begin_anew if anew else _begin)(settings, availability, context),
+        (_force_new_cluster if force_new else _create_swarm)(settings, availability, context),
         _show_join_token("worker"),
         _MORE_MANAGERS,
         *lock,
     )
 
 
-def _begin(settings: Settings, availability: Availability, context: CommandContext) -> Script[str]:
-    if context.has_swarm and not (yield from _info()).bound:
-        raise Refusal(SECOND_SWARM)
-    # a machine that is in the swarm refuses by itself
-    spec = replace(ClusterSpec(), **settings) if settings else None
-    info = yield from ask(InitSwarm(spec), Info)
-    if availability is not Availability.ACTIVE:
-        yield from operations.change_nodes([info.node_id], NodeChange(availability=availability))
-    return _initialized(info)
-
-
-def _begin_anew(
+def _create_swarm(
     settings: Settings, availability: Availability, context: CommandContext
 ) -> Script[str]:
-    """Continue alone. A machine that is in no swarm creates one, as without the flag."""
+    if context.has_swarm and not (yield from _fetch_info()).bound:
+        raise Refusal(SECOND_SWARM)
+    # a machine that is already in the swarm refuses InitSwarm itself
+    spec = replace(ClusterSpec(), **settings) if settings else None
+    info = yield from send_request(InitSwarm(spec), Info)
+    if availability is not Availability.ACTIVE:
+        yield from operations.change_nodes([info.node_id], NodeChange(availability=availability))
+    return _format_init_message(info)
+
+
+def _force_new_cluster(
+    settings: Settings, availability: Availability, context: CommandContext
+) -> Script[str]:
+    """Implement `docker swarm init --force-new-cluster`.
+
+    The current node becomes the only manager of its swarm. If the node is not in a swarm, a new
+    swarm is created.
+    """
     result = yield ForceNewCluster()
     if isinstance(result, CallFailed) and "docker swarm init" in result.message:
-        return (yield from _begin(settings, availability, context))
-    return (yield from run_all(_initialized(expect_result(result, Info)), _merge(settings)))
+        return (yield from _create_swarm(settings, availability, context))
+    return (
+        yield from run_all(
+            _format_init_message(expect_result(result, Info)), _merge_cluster_settings(settings)
+        )
+    )
 
 
-def _merge(settings: Settings) -> Script[str]:
-    """Merge settings into the swarm's, as the engine does: the pool of addresses stays, external
-    CAs are added, and the count of forced rotations starts again, which is one more rotation."""
+def _merge_cluster_settings(settings: Settings) -> Script[str]:
+    """Merge settings into the cluster spec, as the engine does.
+
+    The address pool is kept, and external CAs are appended. The forced-rotation counter is reset to
+    0, which triggers another root rotation if it was not 0.
+    """
     cluster = yield from _get_cluster()
     old = cluster.spec
     new = replace(
@@ -272,7 +293,7 @@ def _merge(settings: Settings) -> Script[str]:
     return ""
 
 
-def _initialized(info: Info) -> str:
+def _format_init_message(info: Info) -> str:
     return f"Swarm initialized: current node ({info.node_id}) is now a manager.\n"
 
 
@@ -283,17 +304,17 @@ _MORE_MANAGERS = (
 
 
 class JoinCommand(Value, frozen=True):
-    """`docker swarm join`."""
+    """The `docker swarm join` command."""
 
     token: str
     manager: str
     availability: Availability = Availability.ACTIVE
 
     def start(self, context: CommandContext) -> Conversation:
-        """Start the command's script."""
-        asked = self.token.startswith("@")
-        token = context.token(self.token[1:]) if asked else self.token
-        return operations.join((self.manager,), token, self.availability)
+        """Start the requests that join the node to a swarm."""
+        is_placeholder = self.token.startswith("@")
+        token = context.get_join_token(self.token[1:]) if is_placeholder else self.token
+        return operations.join_swarm((self.manager,), token, self.availability)
 
 
 # ── parsing ──────────────────────────────────────────────────────────────────────────────────
@@ -303,51 +324,54 @@ _ADDRESSES = (Flag("advertise-addr"), Flag("listen-addr"), Flag("data-path-addr"
 _AVAILABILITY = {state.name.lower(): state for state in Availability}
 
 
-def _availability(text: str) -> Availability:
-    """Parse `--availability` of `init` and `join`, which the client checks by itself."""
+def _parse_availability(text: str) -> Availability:
+    """Parse `--availability` of `init` and `join`, which is validated on the client side."""
     if text.lower() not in _AVAILABILITY:
         known = "only active, pause and drain are supported"
         raise BadRequest(f'invalid availability "{text}", {known}')
     return _AVAILABILITY[text.lower()]
 
 
-def _pools(text: str) -> tuple[IPv4Network, ...]:
+def _parse_address_pools(text: str) -> tuple[IPv4Network, ...]:
     """Parse `--default-addr-pool`: subnets, separated by commas."""
-    found = []
-    for one in text.split(","):
+    pools = []
+    for subnet in text.split(","):
         try:
-            if "/" not in one:
+            if "/" not in subnet:
                 raise ValueError
-            found.append(IPv4Network(one.strip(), strict=False))
+            pools.append(IPv4Network(subnet.strip(), strict=False))
         except ValueError:
-            raise BadValue(f"invalid string being converted to CIDR: {one}") from None
-    return tuple(found)
+            raise BadValue(f"invalid string being converted to CIDR: {subnet}") from None
+    return tuple(pools)
 
 
-def _lifetime(text: str) -> int:
+def _parse_cert_expiry(text: str) -> int:
     """Parse `--cert-expiry`; 0 means the default."""
-    return values.duration(text) or ClusterSpec().certificate_lifetime
+    return values.parse_duration(text) or ClusterSpec().certificate_lifetime
 
 
 _INIT = (
     *(Flag("availability"), Flag("force-new-cluster", "switch")),
-    Flag("default-addr-pool", check=_pools),
+    Flag("default-addr-pool", check=_parse_address_pools),
     Flag("default-addr-pool-mask-length", check=values.unsigned),
     Flag("data-path-port", check=values.unsigned),
 )
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
-    "cert-expiry": ("certificate_lifetime", _lifetime),
-    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.duration),
+    "cert-expiry": ("certificate_lifetime", _parse_cert_expiry),
+    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.parse_duration),
     "max-snapshots": ("old_snapshots", values.unsigned),
     "snapshot-interval": ("snapshot_interval", values.unsigned),
-    "task-history-limit": ("task_history_limit", values.integer),
+    "task-history-limit": ("task_history_limit", values.parse_integer),
 }
-"""Flag → field of `ClusterSpec`, and how to parse it."""
+"""Maps each numeric flag to the `ClusterSpec` field that it sets and the parser for its value."""
 
 
-def _signer(text: str) -> ExternalCA:
-    """Parse `--external-ca`. `cacert` is ignored, as in docker 20.10: the certificate is that of
-    `--ca-cert`, or the present root."""
+def _parse_external_ca(text: str) -> ExternalCA:
+    """Parse `--external-ca`.
+
+    `cacert` is ignored, as in docker 20.10: the certificate comes from `--ca-cert`, or is the
+    current root certificate.
+    """
     fields = {}
     for part in text.split(","):
         key, equals, value = part.partition("=")
@@ -362,42 +386,45 @@ def _signer(text: str) -> ExternalCA:
     return ExternalCA(fields["url"])
 
 
-_EXTERNAL_CA = Flag("external-ca", check=_signer)
+_EXTERNAL_CA = Flag("external-ca", check=_parse_external_ca)
 _SPEC = (
     *(Flag("autolock", "switch"), _EXTERNAL_CA),
     *(Flag(name, check=read) for name, (_, read) in _NUMBERS.items()),
 )
 
 
-def _checked_join_token(parsed: Parsed) -> Command:
+def _make_join_token_command(parsed: ParsedArguments) -> Command:
     role = parsed.args[0]
     if role not in ("worker", "manager"):
         raise UsageError(f"unknown role {role}", role)
-    return Scripted(_join_token, parsed)
+    return ScriptedCommand(_run_join_token_command, parsed)
 
 
-def _settings(parsed: Parsed) -> Settings:
-    given = {
-        "autolock": parsed.switch("autolock"),
-        **{field: parsed.one(flag, read) for flag, (field, read) in _NUMBERS.items()},
-        "external_cas": parsed.each("external-ca", _signer) or None,
+def _parse_cluster_settings(parsed: ParsedArguments) -> Settings:
+    settings = {
+        "autolock": parsed.get_optional_bool("autolock"),
+        **{field: parsed.convert_last(flag, read) for flag, (field, read) in _NUMBERS.items()},
+        "external_cas": parsed.convert_all("external-ca", _parse_external_ca) or None,
     }
-    return {field: value for field, value in given.items() if value is not None}
+    return {field: value for field, value in settings.items() if value is not None}
 
 
-def _ca(parsed: Parsed) -> Command:
+def _make_ca_command(parsed: ParsedArguments) -> Command:
     if not parsed.is_set("rotate"):
         for flag in ("ca-cert", "ca-key", "cert-expiry", "external-ca"):
             if flag in parsed.given:
                 raise UsageError(f"`--{flag}` flag requires the `--rotate` flag to update the CA")
-        return Scripted(lambda parsed, context: _show_root(), parsed)
-    signers, certificate = parsed.each("external-ca", _signer), parsed.last("ca-cert")
+        return ScriptedCommand(lambda parsed, context: _show_root_ca(), parsed)
+    signers, certificate = (
+        parsed.convert_all("external-ca", _parse_external_ca),
+        parsed.last("ca-cert"),
+    )
     if signers and not certificate:
         raise UsageError(_WITHOUT_ROOT)
     if certificate and not signers and parsed.last("ca-key") is None:
         raise UsageError(_WITHOUT_SIGNER)
-    lifetime = parsed.one("cert-expiry", values.duration) or 0
-    return Scripted(partial(_rotate_root, lifetime=lifetime, signers=signers), parsed)
+    lifetime = parsed.convert_last("cert-expiry", values.parse_duration) or 0
+    return ScriptedCommand(partial(_rotate_root_ca, lifetime=lifetime, signers=signers), parsed)
 
 
 _WITHOUT_ROOT = (
@@ -409,49 +436,49 @@ _WITHOUT_SIGNER = (
 )
 
 
-def _address_pool(parsed: Parsed) -> Settings:
-    """Return the pool of the networks' subnets; without one their size is ignored, as in Docker."""
-    size = parsed.one("default-addr-pool-mask-length", values.unsigned) or SUBNET_SIZE
-    pools = tuple(chain(*parsed.each("default-addr-pool", _pools)))
+def _parse_address_pool_settings(parsed: ParsedArguments) -> Settings:
+    """Return the address pool settings. As in Docker, the mask length is ignored without a pool."""
+    size = parsed.convert_last("default-addr-pool-mask-length", values.unsigned) or SUBNET_SIZE
+    pools = tuple(chain(*parsed.convert_all("default-addr-pool", _parse_address_pools)))
     if not pools:
         return {}
-    if size > MOST_SUBNET_SIZE:
+    if size > MAX_SUBNET_SIZE:
         raise UsageError(f"{FROM_DAEMON}subnet size is out of range: {size}")
     for pool in pools:
         if pool.prefixlen > size:
-            why = f"Subnet size is too small for pool: {size}"
-            raise UsageError(f'{FROM_DAEMON}invalid CIDR: "{pool}". {why}', str(pool))
+            reason = f"Subnet size is too small for pool: {size}"
+            raise UsageError(f'{FROM_DAEMON}invalid CIDR: "{pool}". {reason}', str(pool))
     return {"address_pool": ",".join(map(str, pools)), "subnet_size": size}
 
 
-MOST_SUBNET_SIZE = 29
+MAX_SUBNET_SIZE = 29
 
 
-def _checked_update(parsed: Parsed) -> Command:
-    settings = _settings(parsed)
-    return Scripted(lambda parsed, context: _update_swarm(settings, context), parsed)
+def _make_update_command(parsed: ParsedArguments) -> Command:
+    settings = _parse_cluster_settings(parsed)
+    return ScriptedCommand(lambda parsed, context: _update_swarm(settings, context), parsed)
 
 
-def _checked_init(parsed: Parsed) -> Command:
-    settings = {**_settings(parsed), **_address_pool(parsed)}
+def _make_init_command(parsed: ParsedArguments) -> Command:
+    settings = {**_parse_cluster_settings(parsed), **_parse_address_pool_settings(parsed)}
     for field in ("dispatcher_heartbeat", "snapshot_interval"):
-        if settings.get(field) == 0:  # the engine takes it for "not given"
+        if settings.get(field) == 0:  # the engine treats 0 as unset
             del settings[field]
-    availability = parsed.one("availability", _availability) or Availability.ACTIVE
-    port = parsed.one("data-path-port", values.unsigned)
+    availability = parsed.convert_last("availability", _parse_availability) or Availability.ACTIVE
+    port = parsed.convert_last("data-path-port", values.unsigned)
     if port and not 1024 <= port <= 49151:
         reason = f"Datapath port number is not in valid range (1024-49151) : {port}"
         raise UsageError(FROM_DAEMON + reason, str(port))
-    anew = parsed.is_set("force-new-cluster")
+    force_new = parsed.is_set("force-new-cluster")
 
-    def play(parsed: Parsed, context: CommandContext) -> Script[str]:
-        return _init(settings, availability, context, anew=anew)
+    def run(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+        return _init_swarm(settings, availability, context, force_new=force_new)
 
-    return Scripted(play, parsed)
+    return ScriptedCommand(run, parsed)
 
 
-def _join(parsed: Parsed) -> Command:
-    availability = parsed.one("availability", _availability) or Availability.ACTIVE
+def _make_join_command(parsed: ParsedArguments) -> Command:
+    availability = parsed.convert_last("availability", _parse_availability) or Availability.ACTIVE
     manager = parsed.args[0].partition(":")[0]  # addresses are names here, without ports
     return JoinCommand(parsed.last("token") or "", manager, availability)
 
@@ -460,22 +487,26 @@ GROUP = Group(
     "swarm",
     {
         "ca": Syntax(
-            _ca,
+            _make_ca_command,
             FlagSet(
                 *(Flag("rotate", "switch"), QUIET, DETACH),
                 *(Flag("ca-cert"), Flag("ca-key"), _EXTERNAL_CA),
-                Flag("cert-expiry", check=values.duration),
+                Flag("cert-expiry", check=values.parse_duration),
             ),
         ),
-        "init": Syntax(_checked_init, FlagSet(*_SPEC, *_INIT, *_ADDRESSES)),
-        "join": Syntax(_join, FlagSet(Flag("token"), Flag("availability"), *_ADDRESSES), 1, 1),
-        "join-token": Syntax(_checked_join_token, _ROTATE, 1, 1),
+        "init": Syntax(_make_init_command, FlagSet(*_SPEC, *_INIT, *_ADDRESSES)),
+        "join": Syntax(
+            _make_join_command, FlagSet(Flag("token"), Flag("availability"), *_ADDRESSES), 1, 1
+        ),
+        "join-token": Syntax(_make_join_token_command, _ROTATE, 1, 1),
         "leave": Syntax(
-            scripted(lambda parsed, context: operations.leave(force=parsed.is_set("force"))),
+            make_script_factory(
+                lambda parsed, context: operations.leave_swarm(force=parsed.is_set("force"))
+            ),
             FlagSet(FORCE),
         ),
         "unlock": Syntax(lambda parsed: UnlockCommand()),
-        "unlock-key": Syntax(scripted(_unlock_key), _ROTATE),
-        "update": Syntax(_checked_update, FlagSet(*_SPEC)),
+        "unlock-key": Syntax(make_script_factory(_run_unlock_key_command), _ROTATE),
+        "update": Syntax(_make_update_command, FlagSet(*_SPEC)),
     },
 )

@@ -1,4 +1,4 @@
-"""The commands `docker volume …`, for cluster volumes (Docker Engine 23 and later).
+"""Implements the `docker volume` commands for cluster volumes (Docker Engine 23 and later).
 
 Volumes of a single node are not modelled: a volume belongs to the cluster if it is created with a
 flag that only cluster volumes have. Topologies aren't modelled either.
@@ -13,17 +13,23 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import volume_json
-from simswarm.docker.client.command import Command, CommandContext, Group, Syntax, scripted
+from simswarm.docker.api.object_json import volume_to_json
+from simswarm.docker.client.command import (
+    Command,
+    CommandContext,
+    Group,
+    Syntax,
+    make_script_factory,
+)
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.client.objects import (
+    build_inspect_syntax,
+    build_list_syntax,
+    build_remove_syntax,
     format_inspect,
-    inspect_syntax,
-    list_syntax,
-    remove_syntax,
 )
-from simswarm.docker.client.operations import pick, volumes
-from simswarm.docker.client.script import Script, ask, conversation
+from simswarm.docker.client.operations import find_by_name_or_id, list_volumes
+from simswarm.docker.client.script import Script, conversation, send_request
 from simswarm.docker.flags import (
     FORCE,
     FORMAT,
@@ -31,7 +37,7 @@ from simswarm.docker.flags import (
     Flag,
     FlagSet,
     ListFormat,
-    Parsed,
+    ParsedArguments,
     UsageError,
 )
 from simswarm.docker.units import natural_sort_key
@@ -44,34 +50,40 @@ from simswarm.swarm.wire.control import CreateVolume, UpdateVolume, VolumeResult
 
 
 class CreateVolumeCommand(Value, frozen=True):
-    """`docker volume create`."""
+    """The `docker volume create` command."""
 
     spec: VolumeSpec
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
-        """Request the volume; docker doesn't wait until the plugin has created it."""
-        return (yield from ask(CreateVolume(self.spec), VolumeResult)).volume.spec.name
+        """Send the request that creates the volume.
+
+        The command does not wait for the CSI plugin to provision the volume.
+        """
+        return (yield from send_request(CreateVolume(self.spec), VolumeResult)).volume.spec.name
 
 
-def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
-    shown = [volume_json(one) for one in (yield from volumes())]
-    return volume_list(shown, parsed.list_format, cluster=parsed.is_set("cluster"))
+def _list_volumes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    items = [volume_to_json(volume) for volume in (yield from list_volumes())]
+    return format_volume_list(items, parsed.list_format, cluster=parsed.is_set("cluster"))
 
 
-def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
-    known = yield from volumes()
+def _inspect_volumes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    known = yield from list_volumes()
     return format_inspect(
-        "volume", parsed, context.versions, lambda name: volume_json(pick("volume", known, name))
+        "volume",
+        parsed,
+        context.versions,
+        lambda name: volume_to_json(find_by_name_or_id("volume", known, name)),
     )
 
 
-def _update(parsed: Parsed, context: CommandContext) -> Script[str]:
-    """Read the volume and write its spec, even without a change, as docker does."""
-    volume = pick("volume", (yield from volumes()), parsed.args[0])
-    wanted = _AVAILABILITY.get(parsed.last("availability") or "", volume.spec.availability)
-    spec = replace(volume.spec, availability=wanted)
-    yield from ask(UpdateVolume(volume.id, volume.meta.version, spec), VolumeResult)
+def _update_volume(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
+    """Implement `docker volume update`, which sends a request even if nothing changed."""
+    volume = find_by_name_or_id("volume", (yield from list_volumes()), parsed.args[0])
+    availability = _AVAILABILITY.get(parsed.last("availability") or "", volume.spec.availability)
+    spec = replace(volume.spec, availability=availability)
+    yield from send_request(UpdateVolume(volume.id, volume.meta.version, spec), VolumeResult)
     return ""
 
 
@@ -87,23 +99,25 @@ COLUMNS = Columns(
 CLUSTER_COLUMNS = Columns("Name Group Driver Availability Status", "", _HEADINGS, "Name")
 
 
-def volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
-    """Print volumes in natural order of their names. `cluster`: show the columns for cluster
-    volumes, which no template can change."""
+def format_volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
+    """Format the output of `volume ls`, in natural sort order by name.
+
+    With `cluster`, show the columns for cluster volumes and ignore any template.
+    """
     rows = [
         {
-            "Name": one["Name"],
-            "Driver": one["Driver"],
-            "Scope": one["Scope"],
-            "Mountpoint": one["Mountpoint"],
-            "Labels": ",".join(f"{key}={text}" for key, text in (one["Labels"] or {}).items()),
+            "Name": volume["Name"],
+            "Driver": volume["Driver"],
+            "Scope": volume["Scope"],
+            "Mountpoint": volume["Mountpoint"],
+            "Labels": ",".join(f"{key}={text}" for key, text in (volume["Labels"] or {}).items()),
             "Links": "N/A",
             "Size": "N/A",
-            "Group": one["ClusterVolume"]["Spec"].get("Group", ""),
-            "Availability": one["ClusterVolume"]["Spec"]["Availability"],
-            "Status": _status(one["ClusterVolume"]),
+            "Group": volume["ClusterVolume"]["Spec"].get("Group", ""),
+            "Availability": volume["ClusterVolume"]["Spec"]["Availability"],
+            "Status": _format_volume_status(volume["ClusterVolume"]),
         }
-        for one in sorted(volumes, key=lambda one: natural_sort_key(one["Name"]))
+        for volume in sorted(volumes, key=lambda volume: natural_sort_key(volume["Name"]))
     ]
     return (
         format_list(CLUSTER_COLUMNS, rows, ListFormat("", list_format.quiet))
@@ -112,7 +126,7 @@ def volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bo
     )
 
 
-def _status(volume: Json) -> str:
+def _format_volume_status(volume: Json) -> str:
     if not volume.get("Info"):
         return "pending creation"
     count = len(volume.get("PublishStatus", ()))
@@ -120,7 +134,10 @@ def _status(volume: Json) -> str:
 
 
 _CLUSTER = ("group", "scope", "sharing", "availability", "type", "limit-bytes", "required-bytes")
-"""Flags that make a volume a cluster volume. `--secret` alone doesn't, as in docker."""
+"""The flags of `docker volume create` that select a cluster volume instead of a local one.
+
+As in Docker, `--secret` is not one of them.
+"""
 _CREATE = FlagSet(
     Flag("driver", shorthand="d"),
     Flag("opt", shorthand="o"),
@@ -137,11 +154,11 @@ _AVAILABILITY = {
 }
 
 
-def _create(parsed: Parsed) -> Command:
+def _make_create_command(parsed: ParsedArguments) -> Command:
     if not any(flag in parsed.given for flag in _CLUSTER):
         raise Unsupported(
-            "docker volume create makes a volume of one node, which is not modelled: say --type "
-            "mount for a cluster volume"
+            "docker volume create would create a node-local volume, which is not modelled: add "
+            "--type mount to create a cluster volume"
         )
     name = parsed.last("name") or ""
     if parsed.args and name:
@@ -149,45 +166,48 @@ def _create(parsed: Parsed) -> Command:
             "conflicting options: cannot specify a volume-name through both --name and as a "
             "positional arg"
         )
-    return CreateVolumeCommand(_spec((*parsed.args, name)[0], parsed))
+    return CreateVolumeCommand(_build_volume_spec((*parsed.args, name)[0], parsed))
 
 
-def _spec(name: str, parsed: Parsed) -> VolumeSpec:
-    """Convert the flags as the engine does: an unknown word means the lowest value."""
+def _build_volume_spec(name: str, parsed: ParsedArguments) -> VolumeSpec:
+    """Build a cluster volume spec from the flags of `docker volume create`.
+
+    As in Docker Engine, an unknown enum value is replaced by the enum's zero value.
+    """
     access = AccessMode(
         _KINDS.get(parsed.last("type") or "block", ""),
         _SCOPES.get(parsed.last("scope") or "", Scope.SINGLE),
         _SHARING.get(parsed.last("sharing") or "", Sharing.NONE),
     )
-    secrets = parsed.each("secret", values.key_value)
-    options = labels(dict(parsed.each("opt", values.key_value)))
+    secrets = parsed.convert_all("secret", values.parse_key_value)
+    options = labels(dict(parsed.convert_all("opt", values.parse_key_value)))
     return VolumeSpec(
         name,
         Driver(parsed.last("driver") or "local", options),
-        labels(dict(parsed.each("label", values.key_value))),
+        labels(dict(parsed.convert_all("label", values.parse_key_value))),
         parsed.last("group") or "",
         access,
         _AVAILABILITY.get(parsed.last("availability") or "", Availability.ACTIVE),
         tuple(VolumeSecret(key, id) for key, id in labels(dict(secrets))),
-        required_bytes=max(parsed.one("required-bytes", values.size) or 0, 0),
-        limit_bytes=max(parsed.one("limit-bytes", values.size) or 0, 0),
+        required_bytes=max(parsed.convert_last("required-bytes", values.parse_size) or 0, 0),
+        limit_bytes=max(parsed.convert_last("limit-bytes", values.parse_size) or 0, 0),
     )
 
 
 GROUP = Group(
     "volume",
     {
-        "create": Syntax(_create, _CREATE, 0, 1),
-        "inspect": inspect_syntax("volume", _inspect),
-        # docker's filters are for volumes of one node: every cluster volume passes them
-        "ls": list_syntax(
-            _list,
+        "create": Syntax(_make_create_command, _CREATE, 0, 1),
+        "inspect": build_inspect_syntax("volume", _inspect_volumes),
+        # docker's filters apply only to local volumes; cluster volumes always match
+        "ls": build_list_syntax(
+            _list_volumes,
             Flag("cluster", "switch"),
-            usual=(Flag("filter", shorthand="f", supported=False), FORMAT, QUIET),
+            common_flags=(Flag("filter", shorthand="f", supported=False), FORMAT, QUIET),
         ),
-        "rm": remove_syntax("volume", FORCE),
-        "update": Syntax(scripted(_update), FlagSet(Flag("availability")), 1, 1),
+        "rm": build_remove_syntax("volume", FORCE),
+        "update": Syntax(make_script_factory(_update_volume), FlagSet(Flag("availability")), 1, 1),
     },
     aliases={"list": "ls", "remove": "rm"},
-    not_yet=("prune",),
+    unimplemented_commands=("prune",),
 )

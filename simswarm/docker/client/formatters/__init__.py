@@ -1,4 +1,4 @@
-"""Tables, templates and descriptions of objects, as docker prints them.
+"""Formats swarm objects as the Docker CLI prints them: tables, templates and `--pretty` output.
 
 All functions take objects as JSON of the Engine API (`docker/api/`), as docker's own client does.
 

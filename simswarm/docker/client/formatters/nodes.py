@@ -1,4 +1,4 @@
-"""`docker node ls` and `docker node inspect --pretty`.
+"""Formats the output of `docker node ls` and `docker node inspect --pretty`.
 
 Source: docker/cli cli/command/node/formatter.go.
 """
@@ -11,11 +11,11 @@ from typing import Any
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
 from simswarm.docker.units import (
+    add_title_line,
+    format_optional_line,
+    format_pretty_time,
+    format_size,
     natural_sort_key,
-    optional,
-    pretty_time,
-    size,
-    titled,
 )
 
 Json = Mapping[str, Any]
@@ -28,65 +28,67 @@ NODES = Columns(
 )
 
 
-def node_list(nodes: Sequence[Json], own: str, list_format: ListFormat, *, root: str = "") -> str:
-    """Print nodes in natural order of their host names.
+def format_node_list(
+    nodes: Sequence[Json], own_id: str, list_format: ListFormat, *, root: str = ""
+) -> str:
+    """Format the output of `node ls`, in natural sort order by hostname.
 
     Args:
-        nodes: The nodes.
-        own: The id of the node that was asked.
-        list_format: The format.
-        root: The swarm's root certificate.
+        nodes: The nodes, as API JSON.
+        own_id: The ID of the node that the client is connected to, which is marked with `*`.
+        list_format: The output format.
+        root: The swarm's root CA certificate, used to compute each node's TLS status.
     """
     ordered = sorted(
-        nodes, key=lambda one: natural_sort_key(one["Description"].get("Hostname", ""))
+        nodes, key=lambda node: natural_sort_key(node["Description"].get("Hostname", ""))
     )
-    rows = [_row(one, own, root) for one in ordered]
+    rows = [_build_node_row(node, own_id, root) for node in ordered]
     return format_list(NODES, rows, list_format)
 
 
-def _row(node: Json, own: str, root: str) -> Json:
-    manager, mine = node.get("ManagerStatus"), node["ID"] == own
-    told = node["Description"]
-    standing = ""
+def _build_node_row(node: Json, own_id: str, root: str) -> Json:
+    manager, is_self = node.get("ManagerStatus"), node["ID"] == own_id
+    description = node["Description"]
+    manager_status = ""
     if manager is not None:
-        standing = "Leader" if manager.get("Leader") else manager["Reachability"].capitalize()
-    trust = told.get("TLSInfo", {}).get("TrustRoot", "")
+        manager_status = "Leader" if manager.get("Leader") else manager["Reachability"].capitalize()
+    trust = description.get("TLSInfo", {}).get("TrustRoot", "")
     return {
         "ID": node["ID"],
-        "_ID": f"{node['ID']} {'*' if mine else ' '}",
-        "Self": mine,
-        "Hostname": told.get("Hostname", ""),
+        "_ID": f"{node['ID']} {'*' if is_self else ' '}",
+        "Self": is_self,
+        "Hostname": description.get("Hostname", ""),
         "Status": node["Status"]["State"].capitalize(),
         "Availability": node["Spec"]["Availability"].capitalize(),
-        "ManagerStatus": standing,
-        "EngineVersion": told.get("Engine", {}).get("EngineVersion", ""),
-        "TLSStatus": _tls_status(trust, root),
+        "ManagerStatus": manager_status,
+        "EngineVersion": description.get("Engine", {}).get("EngineVersion", ""),
+        "TLSStatus": _format_tls_status(trust, root),
     }
 
 
-def _tls_status(trust: str, root: str) -> str:
+def _format_tls_status(trust: str, root: str) -> str:
     if not trust or not root:
         return "Unknown"
     return "Ready" if trust == root else "Needs Rotation"
 
 
-def described(node: Json) -> str:
-    """Describe a node for `inspect --pretty`."""
-    told, spec, status = node["Description"], node["Spec"], node["Status"]
+def describe_node(node: Json) -> str:
+    """Format a node for `inspect --pretty`."""
+    description, spec, status = node["Description"], node["Spec"], node["Status"]
     labels = sorted(spec.get("Labels", {}).items())
     message, manager = status.get("Message", ""), node.get("ManagerStatus")
-    platform, resources = told.get("Platform", {}), told.get("Resources", {})
+    platform, resources = description.get("Platform", {}), description.get("Resources", {})
     lines = [
         f"ID:\t\t\t{node['ID']}",
-        *optional("Name:\t\t\t{}", spec.get("Name")),
-        *titled("Labels:", (f" - {key}={value}" for key, value in labels)),
-        f"Hostname:              \t{told.get('Hostname', '')}",
-        f"Joined at:             \t{pretty_time(node['CreatedAt'])}",
+        *format_optional_line("Name:\t\t\t{}", spec.get("Name")),
+        *add_title_line("Labels:", (f" - {key}={value}" for key, value in labels)),
+        f"Hostname:              \t{description.get('Hostname', '')}",
+        f"Joined at:             \t{format_pretty_time(node['CreatedAt'])}",
         "Status:",
         f" State:\t\t\t{status['State'].capitalize()}",
-        *optional(" Message:              \t{}", message[:1].upper() + message[1:]),
+        *format_optional_line(" Message:              \t{}", message[:1].upper() + message[1:]),
         f" Availability:         \t{spec['Availability'].capitalize()}",
-        *optional(" Address:\t\t{}", status.get("Addr")),
+        *format_optional_line(" Address:\t\t{}", status.get("Addr")),
     ]
     if manager is not None:
         lines += [
@@ -101,27 +103,27 @@ def described(node: Json) -> str:
         f" Architecture:\t\t{platform.get('Architecture', '')}",
         "Resources:",
         f" CPUs:\t\t\t{resources.get('NanoCPUs', 0) // 1_000_000_000}",
-        f" Memory:\t\t{size(resources.get('MemoryBytes', 0))}",
-        *_engine(told.get("Engine", {})),
-        *_trust(told.get("TLSInfo")),
+        f" Memory:\t\t{format_size(resources.get('MemoryBytes', 0))}",
+        *_format_engine_details(description.get("Engine", {})),
+        *_format_tls_info(description.get("TLSInfo")),
     ]
     return "\n".join(lines)
 
 
-def _engine(engine: Json) -> list[str]:
+def _format_engine_details(engine: Json) -> list[str]:
     plugins: dict[str, list[str]] = {}
-    for one in engine.get("Plugins") or ():
-        plugins.setdefault(one["Type"], []).append(one["Name"])
-    shown = (f" {kind}:\t\t{', '.join(names)}" for kind, names in sorted(plugins.items()))
+    for plugin in engine.get("Plugins") or ():
+        plugins.setdefault(plugin["Type"], []).append(plugin["Name"])
+    plugin_lines = (f" {kind}:\t\t{', '.join(names)}" for kind, names in sorted(plugins.items()))
     labels = sorted(engine.get("Labels", {}).items())
     return [
-        *titled("Plugins:", shown),
+        *add_title_line("Plugins:", plugin_lines),
         f"Engine Version:\t\t{engine.get('EngineVersion', '')}",
-        *titled("Engine Labels:", (f" - {key}={value}" for key, value in labels)),
+        *add_title_line("Engine Labels:", (f" - {key}={value}" for key, value in labels)),
     ]
 
 
-def _trust(trust: Json | None) -> list[str]:
+def _format_tls_info(trust: Json | None) -> list[str]:
     if not trust or not trust.get("TrustRoot"):
         return []
     return [

@@ -1,4 +1,4 @@
-"""Print a stack as `docker stack config` does: merged, in long forms, and without empty values.
+"""Formats a stack as `docker stack config` does: merged, in long syntax, without empty values.
 
 Source: docker/cli cli/compose/types (order of keys); recorded from the client 28.2.2.
 """
@@ -14,7 +14,7 @@ import yaml
 from msgspec.structs import fields
 
 from simswarm.docker.compose.model import Config, GenericResource, ServiceConfig, Ulimit
-from simswarm.docker.units import go_duration, natural_sort_key
+from simswarm.docker.units import format_go_duration, natural_sort_key
 from simswarm.swarm.base.values import Value
 
 _SECTIONS = ("networks", "volumes", "secrets", "configs")
@@ -34,19 +34,19 @@ _BUILD = (
     "target",
 )
 _SORTED_AS = {"cgroupns_mode": "cgroup", "environment": "env", "hostname": "h"}
-"""Keys of a service that aren't in alphabetical order."""
+"""Sort keys for the service keys that Docker does not print in alphabetical order."""
 _LOOKS_TYPED = re.compile(r"[yYnN]|[-+]?(0o[0-7]+|(\.[0-9]+|[0-9]+\.?[0-9]*)([eE][-+]?[0-9]+)?)")
-"""Booleans and numbers of go-yaml, some of which PyYAML takes for texts."""
+"""Matches go-yaml's booleans and numbers, some of which PyYAML treats as strings."""
 
 
-def stack_config(config: Config) -> str:
+def format_stack_config(config: Config) -> str:
     """Return a stack as YAML."""
-    services = {service.name: _service(service) for service in config.services}
+    services = {service.name: _service_to_dict(service) for service in config.services}
     data = {
         "version": config.version,
         "services": {name: services[name] for name in sorted(services, key=natural_sort_key)},
-        **{key: _plain(getattr(config, key)) for key in _SECTIONS if getattr(config, key)},
-        **_plain(dict(config.extensions)),
+        **{key: _to_plain_data(getattr(config, key)) for key in _SECTIONS if getattr(config, key)},
+        **_to_plain_data(dict(config.extensions)),
     }
     text: str = yaml.dump(
         data, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=sys.maxsize
@@ -54,15 +54,17 @@ def stack_config(config: Config) -> str:
     return text.removesuffix("\n")
 
 
-def _service(service: ServiceConfig) -> dict[str, Any]:
-    data = _plain(service) | {key: _plain(value) for key, value in service.unused if value}
+def _service_to_dict(service: ServiceConfig) -> dict[str, Any]:
+    data = _to_plain_data(service) | {
+        key: _to_plain_data(value) for key, value in service.unused if value
+    }
     del data["name"]
     if "build" in data:
         data["build"] = {key: data["build"][key] for key in _BUILD if data["build"].get(key)}
     return {key: data[key] for key in sorted(data, key=lambda key: _SORTED_AS.get(key, key))}
 
 
-def _plain(value: Any) -> Any:
+def _to_plain_data(value: Any) -> Any:
     match value:
         case Ulimit(single=limit) if limit:
             return limit
@@ -70,23 +72,23 @@ def _plain(value: Any) -> Any:
             return {"discrete_resource_spec": {"kind": kind, "value": count}}
         case Value():
             return dict(
-                _field(field.name, getattr(value, field.name))
+                _convert_field(field.name, getattr(value, field.name))
                 for field in fields(value)
                 if getattr(value, field.name) not in (field.default, ())
                 and field.name not in _HIDDEN
             )
         case Mapping():
-            return {key: _plain(value[key]) for key in sorted(value, key=natural_sort_key)}
+            return {key: _to_plain_data(value[key]) for key in sorted(value, key=natural_sort_key)}
         case [tuple(), *_]:
-            return _plain(dict(value))
+            return _to_plain_data(dict(value))
         case [*items]:
-            return [_plain(item) for item in items]
+            return [_to_plain_data(item) for item in items]
         case float():
             return int(value) if value.is_integer() else float(value)
     return value
 
 
-def _field(name: str, value: Any) -> tuple[str, Any]:
+def _convert_field(name: str, value: Any) -> tuple[str, Any]:
     match name:
         case "memory":
             return name, str(value)
@@ -94,11 +96,11 @@ def _field(name: str, value: Any) -> tuple[str, Any]:
             return name, [{"spread": label} for label in value]
         case "subnets":
             return "config", [{"subnet": subnet} for subnet in value]
-    return name, go_duration(value) if name in _DURATIONS else _plain(value)
+    return name, format_go_duration(value) if name in _DURATIONS else _to_plain_data(value)
 
 
 class _Dumper(yaml.SafeDumper):
-    """Indents lists and quotes texts as go-yaml does."""
+    """A YAML dumper that indents lists and quotes strings as go-yaml does."""
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
         super().increase_indent(flow, False)

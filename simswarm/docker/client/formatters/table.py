@@ -15,23 +15,23 @@ from simswarm.swarm.base.gotemplate import Struct, parse_template, render, to_js
 MIN_WIDTH = 10
 GAP = 3
 LABELS = "_Labels"
-"""The key of a row's labels as a mapping; templates read one with `{{.Label "a"}}`."""
+"""The row key that holds the label mapping, which templates read with `{{.Label "a"}}`."""
 
 
 class Columns(NamedTuple):
-    """The columns of a list: names of fields, separated by spaces."""
+    """The columns of a table. Field lists are strings of space-separated names."""
 
-    shown: str
-    more: str = ""
-    """Fields that only templates show."""
+    default_fields: str
+    extra_fields: str = ""
+    """Additional fields that are available only in templates."""
     headings: Mapping[str, str] = {}
-    """Field → heading, where it isn't the field's name in capitals."""
+    """The heading of each field whose heading is not its name in upper case."""
     id: str = "ID"
-    """The field that `--quiet` shows. Templates can't see fields that begin with `_`."""
+    """The field that `--quiet` prints. Fields that begin with `_` are hidden from templates."""
     type: str = ""
-    """Go's type of a row, for errors about unknown fields."""
+    """The Go type of a row, used in errors about unknown fields."""
 
-    def heading(self, field: str) -> str:
+    def get_heading(self, field: str) -> str:
         """Return the heading of a field."""
         words = re.sub("(?<=[a-z])(?=[A-Z])", " ", field.removeprefix("_")).upper()
         return self.headings.get(field, words)
@@ -40,39 +40,39 @@ class Columns(NamedTuple):
 def format_list(
     columns: Columns, rows: Sequence[Mapping[str, Any]], list_format: ListFormat
 ) -> str:
-    """Format a list as docker does.
+    """Format rows as the Docker CLI's list commands do, according to `--format` and `--quiet`.
 
     Raises:
-        BadTemplate: the template is wrong.
+        BadTemplate: The template is invalid.
     """
     form = list_format.format
     if list_format.quiet and form in ("", "table"):
         return "\n".join(str(row[columns.id]) for row in rows)
     if form in ("", "table"):
-        fields = columns.shown.split()
-        cells = [[columns.heading(field) for field in fields]]
+        fields = columns.default_fields.split()
+        cells = [[columns.get_heading(field) for field in fields]]
         cells += [[str(row[field]) for field in fields] for row in rows]
         return align_columns(cells)
     if form == "json":
-        return "\n".join(map(to_json, map(_visible, rows)))
+        return "\n".join(map(to_json, map(_get_visible_fields, rows)))
     template = form.removeprefix("table ").replace("\\t", "\t").replace("\\n", "\n")
     parse_template(template)  # report its errors even if there are no rows
-    ordered = [_for_templates(row, columns) for row in rows]
+    ordered = [_build_template_fields(row, columns) for row in rows]
     lines = [render(template, row) for row in ordered]
     if form.startswith("table "):
-        fields = f"{columns.shown} {columns.more}".split()
-        lines.insert(0, render(template, {field: columns.heading(field) for field in fields}))
+        fields = f"{columns.default_fields} {columns.extra_fields}".split()
+        lines.insert(0, render(template, {field: columns.get_heading(field) for field in fields}))
     return align_columns([line.split("\t") for line in lines])
 
 
-def _visible(row: Mapping[str, Any]) -> dict[str, Any]:
+def _get_visible_fields(row: Mapping[str, Any]) -> dict[str, Any]:
     return {key: row[key] for key in sorted(row) if not key.startswith("_")}
 
 
-def _for_templates(row: Mapping[str, Any], columns: Columns) -> Struct:
+def _build_template_fields(row: Mapping[str, Any], columns: Columns) -> Struct:
     """Return a row's fields, and the method `Label` if the row has labels."""
     methods = {"Label": lambda name: (row[LABELS] or {}).get(name, "")} if LABELS in row else {}
-    return Struct(columns.type, _visible(row), **methods)
+    return Struct(columns.type, _get_visible_fields(row), **methods)
 
 
 def align_columns(lines: Sequence[Sequence[str]]) -> str:

@@ -1,4 +1,4 @@
-"""`docker service ps`, `node ps` and `stack ps`: the tasks of a slot below each other.
+"""Formats the output of `docker service ps`, `node ps` and `stack ps`, grouping tasks by slot.
 
 Source: docker/cli cli/command/task/print.go, formatter.go.
 """
@@ -12,11 +12,11 @@ from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
 from simswarm.docker.units import (
     SHORT_ID,
-    ago,
-    ellipsis,
+    format_time_ago,
     natural_sort_key,
     parse_rfc3339,
-    plain_image,
+    strip_image_digest,
+    truncate_with_ellipsis,
 )
 from simswarm.swarm.base.time import Instant
 
@@ -28,56 +28,56 @@ TASKS = Columns(
 )
 
 
-class Names(NamedTuple):
-    """Names by id; an unknown id is shown itself."""
+class NamesById(NamedTuple):
+    """Service and node names by ID. An ID without a name is printed as it is."""
 
     services: Mapping[str, str]
     nodes: Mapping[str, str]
 
 
-def task_list(
+def format_task_list(
     tasks: Sequence[Json],
-    names: Names,
+    names: NamesById,
     list_format: ListFormat,
     now: Instant,
     *,
     no_trunc: bool = False,
 ) -> str:
-    """Format tasks by name, the newest of each first."""
-    named = [(_name(task, names), task) for task in tasks]
-    named.sort(key=lambda one: -parse_rfc3339(one[1]["CreatedAt"]))
-    named.sort(key=lambda one: natural_sort_key(one[0]))
-    rows, before = [], ""
+    """Format tasks as a table, sorted by name and, within a slot, newest first."""
+    named = [(_format_task_name(task, names), task) for task in tasks]
+    named.sort(key=lambda pair: -parse_rfc3339(pair[1]["CreatedAt"]))
+    named.sort(key=lambda pair: natural_sort_key(pair[0]))
+    rows, previous_name = [], ""
     for name, task in named:
-        row = _row(task, names, now, no_trunc=no_trunc)
-        shown = f" \\_ {name}" if name == before and not list_format.format else name
-        rows.append({**row, "Name": shown})
-        before = name
+        row = _build_task_row(task, names, now, no_trunc=no_trunc)
+        display_name = f" \\_ {name}" if name == previous_name and not list_format.format else name
+        rows.append({**row, "Name": display_name})
+        previous_name = name
     return format_list(TASKS, rows, list_format)
 
 
-def _name(task: Json, names: Names) -> str:
+def _format_task_name(task: Json, names: NamesById) -> str:
     service = names.services.get(task["ServiceID"], task["ServiceID"])
     return f"{service}.{task.get('Slot') or task.get('NodeID', '')}"
 
 
-def _row(task: Json, names: Names, now: Instant, *, no_trunc: bool) -> Json:
+def _build_task_row(task: Json, names: NamesById, now: Instant, *, no_trunc: bool) -> Json:
     status, image = task["Status"], task["Spec"]["ContainerSpec"]["Image"]
     error = status.get("Err", "")
     if error and not no_trunc:
-        error = ellipsis(error, ERROR_LENGTH)
-    since = ago(status["Timestamp"], now).lower()
+        error = truncate_with_ellipsis(error, ERROR_LENGTH)
+    since = format_time_ago(status["Timestamp"], now).lower()
     ports = status.get("PortStatus", {}).get("Ports") or ()
     return {
         "ID": task["ID"] if no_trunc else task["ID"][:SHORT_ID],
         "_ID": task["ID"],
-        "Image": image if no_trunc else plain_image(image),
+        "Image": image if no_trunc else strip_image_digest(image),
         "Node": names.nodes.get(task.get("NodeID", ""), task.get("NodeID", "")),
         "DesiredState": task["DesiredState"].capitalize(),
         "CurrentState": f"{status['State'].capitalize()} {since}",
         "Error": f'"{error}"' if error else "",
         "Ports": ",".join(
-            f"*:{one['PublishedPort']}->{one['TargetPort']}/{one.get('Protocol', 'tcp')}"
-            for one in ports
+            f"*:{port['PublishedPort']}->{port['TargetPort']}/{port.get('Protocol', 'tcp')}"
+            for port in ports
         ),
     }

@@ -1,2 +1,1 @@
-"""Checks that whatever happens to tasks, containers and nodes has a cause, and that nodes and
-managers agree."""
+"""Checks that task and container state changes have a cause, and that nodes match the store."""

@@ -1,5 +1,5 @@
-"""Checks the outcome of gossip: members, tables, and the requests that are routed by them.
+"""Checks the results of gossip: membership, routing tables, and the requests that they route.
 
-Two modules establish premises: `disturbances` says for how long nothing has disturbed gossip, and
-`expected` what each node's tables must and may hold. The others are checks.
+Two modules are helpers: `disturbances` measures how long gossip has been undisturbed, and
+`expected` computes the entries that each node's tables must and may contain. The rest are checks.
 """

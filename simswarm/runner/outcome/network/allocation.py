@@ -1,7 +1,7 @@
-"""Compares what the allocator gives a task with what its service asks for.
+"""Checks that the allocator gives each task the networks and ports that its service specifies.
 
-The checks of tables and requests expect whatever the tasks have, so they would miss a network or a
-port that no task ever gets.
+The table and request checks derive their expectations from the allocated tasks, so they would not
+detect a network or a port that is never allocated.
 
 Source: swarmkit manager/allocator/network.go (taskCreateNetworkAttachments, taskUpdateEndpoint).
 """
@@ -18,7 +18,7 @@ from simswarm.swarm.store import Change, Updated
 
 
 class TasksGetTheirNetworks(OutcomeCheck):
-    """A task becomes pending with all its networks, aliases, virtual IPs and published ports."""
+    """Checks that each task is allocated all its networks, aliases, virtual IPs and ports."""
 
     rule = "tasks get their networks and ports"
 
@@ -31,12 +31,12 @@ class TasksGetTheirNetworks(OutcomeCheck):
                 continue
             if (old.status.state, task.status.state) == (TaskState.NEW, TaskState.PENDING):
                 self.checked += 1
-                if lacking := next(self._lacking(task), ""):
-                    self.fail(f"{describe(task)} is allocated without {lacking}")
+                if missing := next(self._find_missing_allocations(task), ""):
+                    self.fail(f"{describe(task)} is allocated without {missing}")
 
-    def _lacking(self, task: Task) -> Iterator[str]:
+    def _find_missing_allocations(self, task: Task) -> Iterator[str]:
         networks = self.view.committed.networks
-        aliases = {one.network_id: one.aliases for one in task.networks}
+        aliases = {attachment.network_id: attachment.aliases for attachment in task.networks}
         for wanted in task.spec.networks:
             if (network := networks.get(wanted.target)) is None:
                 continue
@@ -45,15 +45,15 @@ class TasksGetTheirNetworks(OutcomeCheck):
             elif aliases[network.id] != wanted.aliases:
                 yield f"its aliases on {network.spec.name}"
         if facts := self.view.committed.services.get(task.service_id):
-            yield from self._lacking_of_service(task, facts.service.spec)
+            yield from self._find_missing_endpoint_parts(task, facts.service.spec)
 
-    def _lacking_of_service(self, task: Task, spec: ServiceSpec) -> Iterator[str]:
+    def _find_missing_endpoint_parts(self, task: Task, spec: ServiceSpec) -> Iterator[str]:
         wanted, endpoint = spec.endpoint or EndpointSpec(), task.endpoint or Endpoint()
         for port in wanted.ports:
-            if not any(_serves(one, port) for one in endpoint.ports):
+            if not any(_matches_port(allocated, port) for allocated in endpoint.ports):
                 yield f"a published port for {port.target}/{port.protocol}"
         own = [network.target for network in spec.task.networks]
-        attached = [one.network_id for one in task.networks]
+        attached = [attachment.network_id for attachment in task.networks]
         balanced = [vip.network_id for vip in endpoint.virtual_ips]
         for id, network in self.view.committed.networks.items():
             is_ingress = network.spec.ingress and needs_ingress(wanted)
@@ -64,9 +64,11 @@ class TasksGetTheirNetworks(OutcomeCheck):
                 yield f"a virtual IP on {network.spec.name}"
 
 
-def _serves(port: Port, wanted: Port) -> bool:
-    """True if an allocated port is the one that a spec asks for. Of a host port only the
-    target counts, as for Swarm's allocator."""
+def _matches_port(port: Port, wanted: Port) -> bool:
+    """Return True if an allocated port matches a port in the spec.
+
+    As in Swarm's allocator, host-mode ports are compared only by their target port.
+    """
     if (port.mode, port.target) != (wanted.mode, wanted.target):
         return False
     has_number = port.published > 0 and wanted.published in (0, port.published)

@@ -1,13 +1,13 @@
-"""Says since when nothing has disturbed gossip, which is the premise of every bound on time.
+"""Tracks how long gossip has been free of faults, because its time bounds apply only then.
 
-A crash is no disturbance: the other nodes must go on as before.
+A node crash does not count as a disturbance: the remaining nodes must continue to gossip normally.
 """
 
 from __future__ import annotations
 
 from itertools import permutations
 
-from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.base import RunContext
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import NodeNetworks
@@ -25,44 +25,44 @@ DISTURBANCES = (
     "gossip.unreadable",
     "net.refused",
 )
-"""The kinds of records that `CalmTime` has to follow."""
+"""The trace record kinds that must be passed to `GossipQuiescenceTracker.on_record`."""
 HARMLESS_DELAY: Duration = 50 * MILLISECOND
-"""The longest delay of a link that is no disturbance."""
+"""The highest link latency that does not count as a disturbance."""
 
 
-def all_tables(run: Observed) -> dict[str, NodeNetworks]:
-    """Return the tables of all nodes that have some, by name."""
-    found = {node: run.view.gossip_tables(node) for node in run.view.nodes}
-    return {node: tables for node, tables in found.items() if tables is not None}
+def collect_gossip_tables(run: RunContext) -> dict[str, NodeNetworks]:
+    """Return the routing tables of all nodes that currently gossip, by node name."""
+    by_node = {node: run.view.gossip_tables(node) for node in run.view.nodes}
+    return {node: tables for node, tables in by_node.items() if tables is not None}
 
 
-def share_keys(one: NodeNetworks, other: NodeNetworks) -> bool:
-    """True if two nodes can read each other's gossip."""
-    mine, theirs = one.gossip.keys, other.gossip.keys
+def have_compatible_keys(first: NodeNetworks, other: NodeNetworks) -> bool:
+    """Return True if two nodes can decrypt each other's gossip messages."""
+    mine, theirs = first.gossip.keys, other.gossip.keys
     return mine.primary in theirs.installed and theirs.primary in mine.installed
 
 
-class CalmTime:
-    """The time for which links, processes, clocks, keys and certificates have let gossip work."""
+class GossipQuiescenceTracker:
+    """Tracks how long gossip has run without network, process, clock, key or certificate faults."""
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         self._run = run
         self._late: set[str] = set()
         """The nodes whose timers are late."""
         self._profile: Profile | None = None
-        """The network's profile at the last look; a change of it has no record."""
+        """The network profile at the last evaluation. Profile changes produce no trace record."""
         self._is_disturbed = False
         self._since: Instant = 0
 
     @property
-    def lasted(self) -> Duration:
-        """The time since the last disturbance, or since the world began; 0 during one."""
+    def duration(self) -> Duration:
+        """The time since the last disturbance or the simulation's start; 0 while disturbed."""
         if self._profile is not self._run.world.profile:
-            self._look()
+            self._update_quiescence_state()
         return 0 if self._is_disturbed else self._run.world.now - self._since
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow a record of any kind."""
+        """Update the state from a trace record; irrelevant kinds are ignored."""
         if not record.kind.startswith(DISTURBANCES) or record.kind == "process.boot":
             return
         if record.kind == "net.refused" and self._is_disturbed:
@@ -73,48 +73,52 @@ class CalmTime:
                 self._late.add(record.node)
         if record.kind == "network.reset":
             self._since = self._run.world.now
-        self._look()
+        self._update_quiescence_state()
 
-    def _look(self) -> None:
+    def _update_quiescence_state(self) -> None:
         if self._is_disturbed:
             self._since = self._run.world.now
-        self._profile, self._is_disturbed = self._run.world.profile, self._find_disturbance()
+        self._profile, self._is_disturbed = self._run.world.profile, self._is_gossip_disturbed()
 
-    def _find_disturbance(self) -> bool:
+    def _is_gossip_disturbed(self) -> bool:
         world = self._run.world
         if self._late or self._run.view.truth.paused:
             return True
         links = filter(None, (world.profile.link, world.profile.between_zones))
-        if not all(map(_is_good, links)):
+        if not all(map(_is_fast_and_lossless, links)):
             return True
         for host in world.hosts.values():
             second = host.clock.mono(world.now + SECOND) - host.clock.mono(world.now)
+            # A slow process counts as a disturbance, and so does clock drift above 2 %.
             if host.service_time > MILLISECOND or abs(second - SECOND) > SECOND // 50:
                 return True
         for source, target in permutations(world.hosts, 2):
-            condition = world.link_condition(source, target, "gossip")
+            condition = world.get_link_condition(source, target, "gossip")
             delay = min(condition.fault.latency, HARMLESS_DELAY)
             if condition.cut or condition.fault != LinkFault(latency=delay):
                 return True
-        return self._keys_differ() or self._trust_differs()
+        return self._have_incompatible_gossip_keys() or self._has_untrusted_certificate()
 
-    def _keys_differ(self) -> bool:
-        rings = [tables.gossip.keys for tables in all_tables(self._run).values()]
+    def _have_incompatible_gossip_keys(self) -> bool:
+        rings = [tables.gossip.keys for tables in collect_gossip_tables(self._run).values()]
         used = {ring.primary for ring in rings if ring.installed}
         return any(ring.installed and not used.issubset(ring.installed) for ring in rings)
 
-    def _trust_differs(self) -> bool:
-        """True if a node refuses another's certificate, as that of a node that was removed before a
-        rotation of the root. Unlike Docker's gossip, simswarm's needs certificates."""
+    def _has_untrusted_certificate(self) -> bool:
+        """Return True if any node rejects another node's certificate.
+
+        This happens to a node that was removed before a root CA rotation. Unlike Docker, simswarm
+        requires certificates for gossip.
+        """
         world = self._run.world
-        hosts = [world.hosts[name] for name in all_tables(self._run)]
+        hosts = [world.hosts[name] for name in collect_gossip_tables(self._run)]
         peers = (
-            verify_peer(one.name, one.port.chain, other.port.trust, other.wall(world.now))
-            for one, other in permutations(hosts, 2)
+            verify_peer(host.name, host.port.chain, other.port.trust, other.wall(world.now))
+            for host, other in permutations(hosts, 2)
         )
         return not all(peer.identity.node_id for peer in peers)
 
 
-def _is_good(link: LinkProfile) -> bool:
+def _is_fast_and_lossless(link: LinkProfile) -> bool:
     slowest = sampler(link.latency).at(U32 - 1)
     return not link.loss and not link.bandwidth and slowest <= HARMLESS_DELAY

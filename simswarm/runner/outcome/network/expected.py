@@ -1,9 +1,11 @@
-"""Says what each node's tables must hold and what they may hold, and compares them with that.
+"""Computes the expected contents of each node's routing tables, and compares the tables with them.
 
-    must    the facts of tasks that run and are meant to, on nodes that are ready
-    may     also those of containers that start or stop, and of nodes without a session
+Table contents are represented as facts (see `state/gossip_tables.py`):
 
-A quirk of Docker excuses only the facts that it explains, on the node where its cause occurred.
+    required   facts about tasks that are running and desired to run, on ready nodes
+    allowed    also facts about starting or stopping containers, and nodes without a session
+
+A Docker quirk exempts only the facts that it explains, on the node where its cause occurred.
 """
 
 from __future__ import annotations
@@ -15,9 +17,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.network.disturbances import all_tables
-from simswarm.runner.outcome.network.group import Separations, ready_nodes
+from simswarm.runner.outcome.base import RunContext
+from simswarm.runner.outcome.network.disturbances import collect_gossip_tables
+from simswarm.runner.outcome.network.group import GossipSplitDetector, find_ready_nodes
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state import gossip_tables as facts
 from simswarm.runner.state.gossip_tables import Fact
@@ -30,11 +32,11 @@ from simswarm.swarm.node.networks import INGRESS, PEERS, NodeNetworks, PeerRow
 from simswarm.swarm.store import Change, Updated
 
 TABLE_RECORDS = ("agent.session", "overlay.")
-"""The kinds of records that `ExpectedTables` has to follow."""
+"""The trace record kinds that must be passed to `ExpectedTables.on_record`."""
 
 
-class _Balancer(NamedTuple):
-    """A service on one network, as one of its tasks describes it."""
+class _ServiceLoadBalancer(NamedTuple):
+    """A service's load balancer on one network, as described by one of the service's tasks."""
 
     network: str
     service: str
@@ -44,42 +46,43 @@ class _Balancer(NamedTuple):
 
 
 @dataclass(slots=True, eq=False)
-class _History:
-    """The contents of one node's tables since it began to gossip."""
+class _TableHistory:
+    """The past changes of one node's routing tables, kept to recognize known Docker bugs."""
 
-    addresses: dict[_Balancer, dict[str, str]] = field(default_factory=dict)
-    """Those of the tasks that it knows now, by task."""
-    clashes: dict[tuple[str, str], Quirk] = field(default_factory=dict)
-    """By network and the subject of facts."""
+    addresses: dict[_ServiceLoadBalancer, dict[str, str]] = field(default_factory=dict)
+    """Load balancer → task id → address, for the tasks currently in the node's tables."""
+    conflicts: dict[tuple[str, str], Quirk] = field(default_factory=dict)
+    """Maps (network id, address, port or DNS name) to the Docker quirk that corrupted that entry.
+    """
     reused: set[tuple[str, str]] = field(default_factory=set)
-    """Networks and addresses that two tasks of a service have had at once."""
+    """The (network id, IP address) pairs that two tasks of one service have used simultaneously."""
     left: set[str] = field(default_factory=set)
-    """The names of the networks that it has left."""
+    """The names of the networks that the node has left."""
 
-    def add(self, balancer: _Balancer, task: str, address: str) -> None:
+    def add(self, balancer: _ServiceLoadBalancer, task: str, address: str) -> None:
         if balancer not in self.addresses:
             for other in self.addresses:
-                for subject, quirk in _clashes(balancer, other):
-                    self.clashes[balancer.network, subject] = quirk
+                for subject, quirk in _find_conflicts(balancer, other):
+                    self.conflicts[balancer.network, subject] = quirk
         known = self.addresses.setdefault(balancer, {})
         if task not in known and address in known.values():
             self.reused.add((balancer.network, address))
         known[task] = address
 
-    def remove(self, balancer: _Balancer, task: str) -> None:
+    def remove(self, balancer: _ServiceLoadBalancer, task: str) -> None:
         known = self.addresses.get(balancer, {})
         if known.pop(task, None) and not known:
             del self.addresses[balancer]
 
-    def explain(self, fact: Fact) -> Quirk | None:
+    def find_explaining_quirk(self, fact: Fact) -> Quirk | None:
         is_backend = fact.form in (facts.BACKEND, facts.PORT_BACKEND)
         if is_backend and (fact.network, fact.value) in self.reused:
             return Quirk.REUSED_TASK_ADDRESS
-        if is_backend and fact.value == "nothing" and self._has_reused(fact):
+        if is_backend and fact.value == "nothing" and self._has_reused_backend_address(fact):
             return Quirk.REUSED_TASK_ADDRESS
-        return self.clashes.get((fact.network, fact.subject))
+        return self.conflicts.get((fact.network, fact.subject))
 
-    def _has_reused(self, fact: Fact) -> bool:
+    def _has_reused_backend_address(self, fact: Fact) -> bool:
         return any(
             (fact.network, address) in self.reused
             for balancer, known in self.addresses.items()
@@ -88,90 +91,103 @@ class _History:
         )
 
 
-def _clashes(one: _Balancer, other: _Balancer) -> Iterator[tuple[str, Quirk]]:
-    """Yield the subjects of the facts that go wrong if a node knows both at once."""
-    if one.network != other.network:
+def _find_conflicts(
+    first: _ServiceLoadBalancer, second: _ServiceLoadBalancer
+) -> Iterator[tuple[str, Quirk]]:
+    """Yield the routing entries that Docker corrupts if one node has both load balancers.
+
+    Each item is a pair of a virtual IP, port or DNS name and the quirk that affects it.
+    """
+    if first.network != second.network:
         return
-    ports = (*one.ports, *other.ports)
-    is_same_service = one.service == other.service
-    if is_same_service and one.virtual_ip != other.virtual_ip:
-        for subject in (one.virtual_ip, other.virtual_ip, *ports, *one.names, *other.names):
+    ports = (*first.ports, *second.ports)
+    is_same_service = first.service == second.service
+    if is_same_service and first.virtual_ip != second.virtual_ip:
+        for subject in (first.virtual_ip, second.virtual_ip, *ports, *first.names, *second.names):
             yield subject, Quirk.CHANGED_SERVICE_NAMES
-    elif is_same_service and one.ports == other.ports:
-        for name in sorted(set(one.names) ^ set(other.names)):
+    elif is_same_service and first.ports == second.ports:
+        for name in sorted(set(first.names) ^ set(second.names)):
             yield name, Quirk.CHANGED_SERVICE_NAMES
-    elif one.virtual_ip and one.virtual_ip == other.virtual_ip:
-        for subject in (one.virtual_ip, *ports):
+    elif first.virtual_ip and first.virtual_ip == second.virtual_ip:
+        for subject in (first.virtual_ip, *ports):
             yield subject, Quirk.SHARED_VIRTUAL_IP
     else:
-        shared = set(map(port_number, one.ports)) & set(map(port_number, other.ports))
+        shared = set(map(parse_port_number, first.ports)) & set(
+            map(parse_port_number, second.ports)
+        )
         for port in ports:
-            if port_number(port) in shared:
+            if parse_port_number(port) in shared:
                 yield port, Quirk.SHARED_VIRTUAL_IP
 
 
-def port_number(port: str) -> int:
+def parse_port_number(port: str) -> int:
     """Return the number of a port such as `8000/tcp`."""
     return int(port.partition("/")[0])
 
 
-def overlays_of(task: Task) -> list[Attachment]:
+def get_overlay_attachments(task: Task) -> list[Attachment]:
     """Return a task's attachments to networks that span nodes."""
-    return [one for one in task.networks if one.driver == OVERLAY and one.addresses]
+    return [network for network in task.networks if network.driver == OVERLAY and network.addresses]
 
 
 class Differences(NamedTuple):
-    """The differences between one node's tables and what they must and may hold."""
+    """The differences between one node's routing tables and their expected contents."""
 
     missing: set[Fact]
     wrong: set[Fact]
-    excused: dict[Fact, Quirk]
-    """Those that a quirk explains; they are in neither set."""
+    exemptions: dict[Fact, Quirk]
+    """The differences caused by known Docker quirks, which are excluded from `missing` and `wrong`.
+    """
     compared: int
 
 
-class _Claim(NamedTuple):
-    """A fact, and the row of a gossiped table from which it follows."""
+class _ExpectedFact(NamedTuple):
+    """An expected routing table entry, with the node and task that announce it through gossip."""
 
     fact: Fact
     owner: str
     is_required: bool
     task: str = ""
-    """Empty for the peer table, whose rows are known by their addresses."""
+    """The task id; empty for the peer table, whose rows are identified by address."""
     quirk: Quirk | None = None
 
 
 class ExpectedTables:
-    """The facts that the tables of a run's nodes must and may hold."""
+    """Computes the entries that each node's routing tables must contain or may contain."""
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         self._run = run
-        self.separations = Separations(run)
+        self.separations = GossipSplitDetector(run)
         self.tasks: dict[str, Task] = {}
-        """All tasks that were given a node, by id; their containers may outlive them."""
-        self._histories: defaultdict[str, _History] = defaultdict(_History)
-        """By gossip name."""
-        self._balancers: dict[tuple[str, str], _Balancer] = {}
-        """By task and the name of the network."""
+        """All tasks that were ever assigned to a node, by id. Their containers may outlive them."""
+        self._histories: defaultdict[str, _TableHistory] = defaultdict(_TableHistory)
+        """Gossip name → the history of that node's tables."""
+        self._balancers: dict[tuple[str, str], _ServiceLoadBalancer] = {}
+        """(Task id, network name) → load balancer."""
         self._detached: set[Fact] = set()
-        """The addresses that the managers took from nodes which, by the time they heard of it, had
-        a container on the network."""
+        """Addresses that the managers revoked from a node which had a container on that network by
+        the time it received the change.
+        """
 
     def on_committed(self, changes: Sequence[Change]) -> None:
-        """Follow the changes of a committed entry."""
+        """Track assigned tasks, and network attachments that are removed from nodes."""
         for change in changes:
             if type(task := change.object) is Task and task.node_id:
                 self.tasks[task.id] = task
             elif type(change) is Updated and type(old := change.old) is Node:
-                assert type(change.object) is Node, "an update keeps the type"
-                lost = [one for one in old.attachments if one not in change.object.attachments]
+                assert type(change.object) is Node, "an update must not change the object's type"
+                lost = [
+                    attachment
+                    for attachment in old.attachments
+                    if attachment not in change.object.attachments
+                ]
                 self._detached.update(
-                    facts.peer_fact(one, old.name)
-                    for one in lost
-                    if one.network_id in self.networks_in_use(old.name)
+                    facts.build_peer_fact(attachment, old.name)
+                    for attachment in lost
+                    if attachment.network_id in self.find_networks_in_use(old.name)
                 )
 
-    def networks_in_use(self, node: str) -> set[str]:
+    def find_networks_in_use(self, node: str) -> set[str]:
         """Return the ids of the networks of the containers that run on a node."""
         return {
             attachment.network_id
@@ -181,7 +197,7 @@ class ExpectedTables:
         }
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow a record of a kind in `TABLE_RECORDS`."""
+        """Handle a trace record whose kind is in `TABLE_RECORDS`."""
         self.separations.on_record(record)
         tables = self._run.view.gossip_tables(record.node)
         if tables is None:
@@ -190,37 +206,41 @@ class ExpectedTables:
         match record.get("action", None):
             case "leave":
                 history.left.add(record.get("network"))
-            case "add" if balancer := self._balancer(task, record.get("network")):
+            case "add" if balancer := self._build_balancer(task, record.get("network")):
                 history.add(balancer, task, record.get("address"))
                 if (record.node, task) in self._run.view.truth.containers:
-                    self._on_own_task(record.node, tables, self.tasks[task].node_id)
-            case "remove" if balancer := self._balancer(task, record.get("network")):
+                    self._record_revoked_addresses_in_use(
+                        record.node, tables, self.tasks[task].node_id
+                    )
+            case "remove" if balancer := self._build_balancer(task, record.get("network")):
                 history.remove(balancer, task)
 
-    def _on_own_task(self, name: str, tables: NodeNetworks, node_id: str) -> None:
-        """Note the addresses that a node uses because it hasn't heard yet that it has lost them."""
+    def _record_revoked_addresses_in_use(
+        self, name: str, tables: NodeNetworks, node_id: str
+    ) -> None:
+        """Record the revoked addresses that a node still uses because it was not notified yet."""
         if known := self._run.view.committed.nodes.get(node_id):
             self._detached.update(
-                facts.peer_fact(one, name)
-                for one in tables.attachments or ()
-                if one not in known.node.attachments
-                and one.network_id in self.networks_in_use(name)
+                facts.build_peer_fact(attachment, name)
+                for attachment in tables.attachments or ()
+                if attachment not in known.node.attachments
+                and attachment.network_id in self.find_networks_in_use(name)
             )
 
-    def _balancer(self, id: str, network: str) -> _Balancer | None:
+    def _build_balancer(self, id: str, network: str) -> _ServiceLoadBalancer | None:
         if (id, network) not in self._balancers and (task := self.tasks.get(id)):
-            for one in overlays_of(task):
-                self._balancers[id, one.name] = _Balancer(
-                    one.network_id,
+            for attachment in get_overlay_attachments(task):
+                self._balancers[id, attachment.name] = _ServiceLoadBalancer(
+                    attachment.network_id,
                     task.service_id,
-                    facts.virtual_ip_of(task, one.network_id),
-                    facts.ingress_ports(task) if one.name == INGRESS else (),
-                    tuple(map(str.lower, (task.service_name, *one.aliases))),
+                    facts.get_virtual_ip(task, attachment.network_id),
+                    facts.get_ingress_ports(task) if attachment.name == INGRESS else (),
+                    tuple(map(str.lower, (task.service_name, *attachment.aliases))),
                 )
         return self._balancers.get((id, network))
 
     def is_in_service(self, container: Container) -> bool:
-        """True if a container is healthy, and its task runs and is meant to."""
+        """Return True if a container is healthy and its task is running and should stay so."""
         task = self.tasks.get(container.task)
         service = None if task is None else self._run.view.committed.services.get(task.service_id)
         if task is None or service is None or task.id not in service.tasks:
@@ -228,117 +248,144 @@ class ExpectedTables:
         return container.healthy and task.status.state == task.desired_state == TaskState.RUNNING
 
     def compare(self) -> dict[str, Differences]:
-        """Compare the tables of all ready nodes."""
-        tables, ready = all_tables(self._run), ready_nodes(self._run)
-        claims = [*self._claims_of_tasks(tables, list(ready))]
+        """Return the differences between actual and expected routing tables for each ready node."""
+        tables, ready = collect_gossip_tables(self._run), find_ready_nodes(self._run)
+        claims = [*self._compute_task_claims(tables, list(ready))]
         for name, own in tables.items():
             attachments = ready[name].attachments if name in ready else own.attachments or ()
             claims += [
-                _Claim(facts.peer_fact(one, name), name, name in ready) for one in attachments
+                _ExpectedFact(facts.build_peer_fact(attachment, name), name, name in ready)
+                for attachment in attachments
             ]
-        apart, unsure = self.separations.find(), self._old_addresses(tables)
-        found = {}
+        apart, unsure = self.separations.find_separated_pairs(), self._find_stale_addresses(tables)
+        by_node = {}
         for name, node in ready.items():
-            own, attached = tables[name], [one.network_id for one in node.attachments]
-            in_use, relevant = self.networks_in_use(name), []
+            own, attached = tables[name], [attachment.network_id for attachment in node.attachments]
+            in_use, relevant = self.find_networks_in_use(name), []
             for claim in claims:
                 if claim.fact.network in attached or own.has_client(claim.fact.network):
                     relevant.append(claim)
                 elif claim.fact.network in in_use:
                     relevant.append(claim._replace(is_required=False))
-            unheard = {other: apart[name, other] for other in tables if (name, other) in apart}
-            found[name] = differences = self._compare(name, tables, relevant, unheard, ready)
+            unreachable = {other: apart[name, other] for other in tables if (name, other) in apart}
+            by_node[name] = differences = self._compare_node_tables(
+                name, tables, relevant, unreachable, ready
+            )
             for group in (differences.missing, differences.wrong):
-                for fact in [one for one in group if one[:3] in unsure]:
+                for fact in [item for item in group if item[:3] in unsure]:
                     group.remove(fact)
-                    differences.excused[fact] = Quirk.OLD_BALANCER_ADDRESS
-        return found
+                    differences.exemptions[fact] = Quirk.OLD_BALANCER_ADDRESS
+        return by_node
 
-    def _old_addresses(self, tables: dict[str, NodeNetworks]) -> set[tuple[str, str, str]]:
-        """Return the beginnings of the facts about old addresses that nodes have had to keep, and
-        about the new ones that they lack."""
+    def _find_stale_addresses(self, tables: dict[str, NodeNetworks]) -> set[tuple[str, str, str]]:
+        """Return the overlay addresses that the managers have revoked but that nodes still use.
+
+        Each address is a tuple of (entry type, network id, address). The result includes the
+        replacement addresses that those nodes have not applied.
+        """
         found = set()
         for fact in self._detached:
             own = tables.get(fact.value)
-            is_kept = own is not None and own.own_address(fact.network) == fact.subject
-            if own is not None and is_kept and fact.network in self.networks_in_use(fact.value):
-                new = [one for one in own.attachments or () if one.network_id == fact.network]
-                found |= {fact[:3], *(facts.peer_fact(one, "")[:3] for one in new)}
+            is_kept = own is not None and own.get_source_address(fact.network) == fact.subject
+            if (
+                own is not None
+                and is_kept
+                and fact.network in self.find_networks_in_use(fact.value)
+            ):
+                new = [
+                    attachment
+                    for attachment in own.attachments or ()
+                    if attachment.network_id == fact.network
+                ]
+                found |= {
+                    fact[:3],
+                    *(facts.build_peer_fact(attachment, "")[:3] for attachment in new),
+                }
         return found
 
-    def _claims_of_tasks(
+    def _compute_task_claims(
         self, tables: dict[str, NodeNetworks], ready: Sequence[str]
-    ) -> Iterator[_Claim]:
+    ) -> Iterator[_ExpectedFact]:
         for container in self._run.view.truth.containers.values():
             task, node = self.tasks.get(container.task), container.node
             if task is None or node not in tables:
                 continue
             is_required = node in ready and self.is_in_service(container)
             quirk = None if container.is_bound else Quirk.UNBOUND_TASK
-            for attachment in overlays_of(task):
-                yield _Claim(facts.peer_fact(attachment, node), node, is_required, "", quirk)
-                for fact in facts.task_facts(task, attachment):
-                    yield _Claim(fact, node, is_required, task.id, quirk)
-                virtual_ip = facts.virtual_ip_of(task, attachment.network_id)
+            for attachment in get_overlay_attachments(task):
+                yield _ExpectedFact(
+                    facts.build_peer_fact(attachment, node), node, is_required, "", quirk
+                )
+                for fact in facts.build_task_facts(task, attachment):
+                    yield _ExpectedFact(fact, node, is_required, task.id, quirk)
+                virtual_ip = facts.get_virtual_ip(task, attachment.network_id)
                 if virtual_ip and not is_required:
                     unused = Fact(facts.BACKEND, attachment.network_id, virtual_ip, "nothing")
-                    yield _Claim(unused, node, False)
+                    yield _ExpectedFact(unused, node, False)
 
-    def _compare(
+    def _compare_node_tables(
         self,
         node: str,
         tables: dict[str, NodeNetworks],
-        claims: Sequence[_Claim],
-        unheard: dict[str, Quirk],
+        claims: Sequence[_ExpectedFact],
+        unreachable: dict[str, Quirk],
         ready: Collection[str],
     ) -> Differences:
         own = tables[node]
-        found, history = set(facts.found_facts(own, node)), self._histories[own.gossip.name]
+        actual, history = set(facts.read_routing_facts(own, node)), self._histories[own.gossip.name]
         result = Differences(set(), set(), {}, sum(claim.is_required for claim in claims))
         for claim in claims:
-            if claim.is_required and claim.fact not in found:
-                quirk = claim.quirk or unheard.get(claim.owner) or history.explain(claim.fact)
+            if claim.is_required and claim.fact not in actual:
+                quirk = (
+                    claim.quirk
+                    or unreachable.get(claim.owner)
+                    or history.find_explaining_quirk(claim.fact)
+                )
                 if quirk is None and self._is_falsely_deleted(claim, own, tables[claim.owner]):
                     quirk = Quirk.FALSE_TOMBSTONE
                 if quirk is None:
                     result.missing.add(claim.fact)
                 else:
-                    result.excused[claim.fact] = quirk
+                    result.exemptions[claim.fact] = quirk
         stale = {
             fact: quirk
-            for other, quirk in unheard.items()
+            for other, quirk in unreachable.items()
             for place, entry in own.gossip.db.entries.items()
             if entry.owner == tables[other].gossip.name and not entry.is_deleted
-            for fact in self._facts_of_row(place, entry)
+            for fact in self._derive_facts_from_gossip_entry(place, entry)
         }
-        for fact in found.difference(claim.fact for claim in claims):
-            if quirk := stale.get(fact) or history.explain(fact):
-                result.excused[fact] = quirk
+        for fact in actual.difference(claim.fact for claim in claims):
+            if quirk := stale.get(fact) or history.find_explaining_quirk(fact):
+                result.exemptions[fact] = quirk
             else:
                 result.wrong.add(fact)
-        # Of two nodes that claim an address, the kernel has the first.
+        # If two nodes announce the same address, the kernel keeps the first announcement.
         absent = {claim.fact for claim in claims if claim.owner not in ready}
-        taken = {fact[:3] for fact in found if fact in absent or fact in stale}
-        for fact in [one for one in result.missing if one.form == facts.PEER and one[:3] in taken]:
+        taken = {fact[:3] for fact in actual if fact in absent or fact in stale}
+        for fact in [
+            item for item in result.missing if item.form == facts.PEER and item[:3] in taken
+        ]:
             result.missing.remove(fact)
-            result.excused[fact] = Quirk.ADDRESS_CLAIMED_TWICE
+            result.exemptions[fact] = Quirk.ADDRESS_CLAIMED_TWICE
         return result
 
-    def _is_falsely_deleted(self, claim: _Claim, own: NodeNetworks, owner: NodeNetworks) -> bool:
+    def _is_falsely_deleted(
+        self, claim: _ExpectedFact, own: NodeNetworks, owner: NodeNetworks
+    ) -> bool:
         network = self._run.view.committed.networks.get(claim.fact.network)
         if network is None or network.spec.name not in self._histories[owner.gossip.name].left:
             return False
         return any(
-            claim.fact in self._facts_of_row(place, own.gossip.db.entries[place])
-            for place in facts.falsely_deleted(own, owner)
+            claim.fact in self._derive_facts_from_gossip_entry(place, own.gossip.db.entries[place])
+            for place in facts.find_false_tombstones(own, owner)
             if place.key == claim.task or place.table == PEERS
         )
 
-    def _facts_of_row(self, place: Key, entry: Entry) -> Iterator[Fact]:
+    def _derive_facts_from_gossip_entry(self, place: Key, entry: Entry) -> Iterator[Fact]:
         if place.table == PEERS:
             row = msgspec.json.decode(entry.value, type=PeerRow)
             yield Fact(facts.PEER, place.network, row.address, row.host)
         elif task := self.tasks.get(place.key):
-            for attachment in overlays_of(task):
+            for attachment in get_overlay_attachments(task):
                 if attachment.network_id == place.network:
-                    yield from facts.task_facts(task, attachment)
+                    yield from facts.build_task_facts(task, attachment)

@@ -1,10 +1,10 @@
-"""Checks that every operation that was begun ends once the faults are over.
+"""Checks that every cluster operation eventually finishes once all faults have ended.
 
     goals       the base class: each check lists goals, and each goal must be reached once
-    machines    the nodes that are able to work
-    durations   the time that a service's settings and image allow
-    obstacles   the reasons for which a task may wait for ever
+    machines    determines which nodes are operational
+    durations   computes the time that a service's settings and image may require
+    obstacles   finds legitimate reasons for a task to wait indefinitely
 
-`services`, `updates`, `jobs`, `removals` and `volumes` have the checks of tasks; `cluster`, `roles`
-and `certificates` those of nodes.
+The checks on tasks are in `services`, `updates`, `jobs`, `removals` and `volumes`. The checks on
+nodes are in `cluster`, `roles` and `certificates`.
 """

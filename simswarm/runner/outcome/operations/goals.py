@@ -1,10 +1,10 @@
-"""The base class of checks that wait for goals.
+"""The base class of checks that wait for a set of goals during the settling phase.
 
-Some services never come to rest, so goals needn't be reached at the same moment: a goal that was
-seen reached, excused or out of reach is never looked at again.
+Some services never stabilize, so the goals need not all hold at the same time. Once a goal has been
+observed as reached, exempt or unreachable, it is not evaluated again.
 
 Invariants:
-    I1. A goal is awaited only if the settling phase has the time that it may take, and `MARGIN`.
+    I1. A goal is awaited only if the remaining settling time covers its duration plus `MARGIN`.
 """
 
 from __future__ import annotations
@@ -13,46 +13,50 @@ from collections.abc import Hashable, Iterator
 from enum import Enum
 from typing import NamedTuple
 
-from simswarm.check.swarm.committed_history import wait_of_slow_clock
-from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.check.swarm.committed_history import compute_max_timer_delay
+from simswarm.runner.outcome.base import SETTLING_LIMIT, OutcomeCheck, RunContext
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 
 MARGIN: Duration = 2 * MINUTE
-"""Time for elections, for new sessions, and for a start that waits a minute for an old task."""
+"""A safety margin that is subtracted from the time available for reaching a goal.
+
+It allows for elections, new sessions, and a new task that waits up to a minute for its predecessor
+to stop.
+"""
 
 
 class Verdict(Enum):
-    """The end of a wait for a goal."""
+    """The final state of a goal."""
 
     REACHED = 1
-    NOT_JUDGED = 2
-    """The scenario itself keeps the swarm from it."""
+    NOT_EVALUATED = 2
+    """The scenario itself prevents the goal from being reached."""
 
 
 State = str | Verdict | Quirk
-"""A text says what is still missing."""
+"""The state of a goal: a final verdict, an exempting quirk, or a message saying what is unmet."""
 
 
 class Goal(NamedTuple):
-    """Something that the swarm must achieve."""
+    """A condition that the swarm must reach at least once during the settling phase."""
 
     key: Hashable
     state: State
-    takes: Duration = 0
-    """The time that the scenario's settings allow for it."""
+    time_needed: Duration = 0
+    """The time that reaching the goal may take under the scenario's settings."""
 
 
-def unless(is_reached: bool, missing: str) -> State:
-    """Return the state of a goal that has no exceptions."""
-    return Verdict.REACHED if is_reached else missing
+def evaluate_goal(is_reached: bool, failure_message: str) -> State:
+    """Return `Verdict.REACHED` if the goal is reached, and `failure_message` otherwise."""
+    return Verdict.REACHED if is_reached else failure_message
 
 
 class GoalCheck(OutcomeCheck):
-    """A check that misses something as long as one of its goals is open."""
+    """Base class for checks that list conditions (goals) which the swarm must eventually reach."""
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         super().__init__(run)
         self.settling_since: Instant | None = None
         self._closed: set[Hashable] = set()
@@ -60,31 +64,32 @@ class GoalCheck(OutcomeCheck):
 
     @property
     def is_forced_cluster(self) -> bool:
-        """True after `--force-new-cluster`: nodes may follow either group, so nothing is judged."""
+        """True after `--force-new-cluster`, when nodes may belong to either cluster."""
         return self.run.monitor.trust.certificates.is_forced_cluster
 
-    def goals(self, machines: Machines) -> Iterator[Goal]:
-        """Yield the goals with their present states."""
+    def build_goals(self, machines: Machines) -> Iterator[Goal]:
+        """Yield the check's goals with their current states."""
         raise NotImplementedError
 
-    def missing(self) -> str:
+    def find_unmet_condition(self) -> str:
         if self.settling_since is None:
             self.settling_since = self.clock()
         if self.is_forced_cluster:
             return ""
-        left = self.settling_since + SETTLING_LIMIT - MARGIN - self.clock()
-        first = ""
-        for key, state, takes in self.goals(Machines(self.run)):
+        time_left = self.settling_since + SETTLING_LIMIT - MARGIN - self.clock()
+        first_unmet = ""
+        for key, state, time_needed in self.build_goals(Machines(self.run)):
             if key in self._closed:
                 continue
             if isinstance(state, str) and (
-                key in self._awaited or wait_of_slow_clock(takes) <= left
+                key in self._awaited or compute_max_timer_delay(time_needed) <= time_left
             ):
                 self._awaited.add(key)
-                first = first or state
+                first_unmet = first_unmet or state
                 continue
             self._closed.add(key)
-            self.checked += state is Verdict.REACHED
+            if state is Verdict.REACHED:
+                self.checked += 1
             if isinstance(state, Quirk):
-                self.excuse(state)
-        return first
+                self.exempt(state)
+        return first_unmet

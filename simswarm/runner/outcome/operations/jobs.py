@@ -1,10 +1,10 @@
-"""Checks that jobs complete.
+"""Checks that replicated and global jobs run to completion.
 
-A job whose containers exit with code 0 soon is awaited until it is complete. Any other one must
-only run as many tasks as it may.
+If a job's containers exit with code 0 soon enough, the check waits for the job to complete. Any
+other job only has to run at its full concurrency. The nodes on which a global job needs a task are
+checked in `check/swarm/replicas.py`.
 
 Source: swarmkit manager/orchestrator/jobs.
-Not here: the nodes on which a global job must have a task (`check/swarm/replicas.py`).
 """
 
 from __future__ import annotations
@@ -12,10 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.check.swarm.committed_history import is_desired
-from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.operations.goals import Goal, State, Verdict, unless
+from simswarm.runner.outcome.base import RunContext
+from simswarm.runner.outcome.operations.goals import Goal, State, Verdict, evaluate_goal
 from simswarm.runner.outcome.operations.machines import Machines
-from simswarm.runner.outcome.operations.obstacles import LONGEST_WAIT, TaskCheck, may_stay_ended
+from simswarm.runner.outcome.operations.obstacles import (
+    LONGEST_WAIT,
+    TaskGoalCheck,
+    may_not_be_restarted,
+)
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.swarm.base.trace import TraceRecord
@@ -23,22 +27,24 @@ from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import ReplicatedJob
 
 
-class JobsComplete(TaskCheck):
-    """A job gets exactly its completions, unless its tasks can't succeed."""
+class JobsComplete(TaskGoalCheck):
+    """Checks that a job completes exactly the requested number of tasks, if they can succeed."""
 
     rule = "jobs complete"
     record_kinds = ("raft.role", "process.crash", "node.manager")
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         super().__init__(run)
         self._have_led: set[str] = set()
-        """The managers whose present process has won an election."""
+        """The managers that have won an election since their process started."""
         self._leads_again = False
-        self._doubled: set[tuple[str, int | None]] = set()
-        """The iterations of jobs that got a task from a manager that led for the second time."""
+        self._duplicated: set[tuple[str, int | None]] = set()
+        """The job iterations that may have duplicate tasks, because a manager became leader twice.
+        """
         self._failing: set[tuple[str, int | None]] = set()
-        """The iterations whose policy may have given up a task, or of which a task has failed
-        while the swarm was settling."""
+        """The job iterations with a failed task that the restart policy may have abandoned, or that
+        failed during the settling phase.
+        """
 
     def on_record(self, record: TraceRecord) -> None:
         if record.kind != "raft.role":
@@ -51,21 +57,21 @@ class JobsComplete(TaskCheck):
         if task.job_iteration is None:
             return
         key = (task.service_id, task.job_iteration)
-        if old is None and not is_deleted and (self._leads_again or self._has_twin(task)):
-            self._doubled.add(key)
+        if old is None and not is_deleted and (self._leads_again or self._has_duplicate(task)):
+            self._duplicated.add(key)
         is_settling = self.settling_since is not None
-        if task.status.state > TaskState.COMPLETE and (is_settling or may_stay_ended(task)):
+        if task.status.state > TaskState.COMPLETE and (is_settling or may_not_be_restarted(task)):
             self._failing.add(key)
 
-    def _has_twin(self, task: Task) -> bool:
-        """True if a task may be one of two that an earlier leader has proposed together."""
-        return self.run.monitor.raft.most_wins() > 1 and any(
+    def _has_duplicate(self, task: Task) -> bool:
+        """Return True if a task may be a duplicate that an earlier leader proposed."""
+        return self.run.monitor.raft.max_elections_won() > 1 and any(
             other.id != task.id
             and (other.slot, other.meta.created_at) == (task.slot, task.meta.created_at)
-            for other in self.history.tasks_of(task.service_id)
+            for other in self.history.get_service_tasks(task.service_id)
         )
 
-    def task_goals(self, machines: Machines) -> Iterator[Goal]:
+    def build_task_goals(self, machines: Machines) -> Iterator[Goal]:
         for id, facts in self.view.committed.services.items():
             if facts.service.job is None:
                 continue
@@ -80,33 +86,35 @@ class JobsComplete(TaskCheck):
                 left = mode.total_completions - facts.completed
                 at_once = min(left, mode.max_concurrent)
                 rounds = max(1, -(-left // max(1, mode.max_concurrent)))
-            durations = self.durations_of_service(facts)
-            whole = durations.replacement + rounds * (durations.start + durations.run)
+            durations = self.compute_service_durations(facts)
+            total_time = durations.replacement + rounds * (durations.start + durations.run)
             all_run = all(task.status.state == TaskState.RUNNING for task in unfinished)
-            if whole > LONGEST_WAIT and all_run and len(unfinished) == at_once:
+            if total_time > LONGEST_WAIT and all_run and len(unfinished) == at_once:
                 yield Goal((id, iteration), Verdict.REACHED)
             else:
-                state = self._state_of(facts, unfinished, left, machines)
-                takes = whole if whole <= LONGEST_WAIT else durations.replacement
-                yield Goal((id, iteration), state, takes)
+                state = self._evaluate_job(facts, unfinished, left, machines)
+                time_needed = total_time if total_time <= LONGEST_WAIT else durations.replacement
+                yield Goal((id, iteration), state, time_needed)
 
-    def _state_of(
+    def _evaluate_job(
         self, facts: ServiceFacts, unfinished: list[Task], left: int, machines: Machines
     ) -> State:
         assert facts.service.job is not None
         key = (facts.service.id, facts.service.job.iteration)
         if not unfinished and not left:
             return Verdict.REACHED
-        if key in self._doubled and not facts.has_node_tasks:
+        if key in self._duplicated and not facts.is_per_node:
             return Quirk.SECOND_LEADERSHIP_DOUBLES_JOBS
         if key in self._failing:
-            return Verdict.NOT_JUDGED
+            return Verdict.NOT_EVALUATED
         for task in unfinished:
             if task.node_id and task.node_id not in machines.working:
                 return Quirk.JOBS_IGNORE_NODES
-            if found := self.obstacle_of(task, machines):
-                return found
+            if obstacle := self.find_task_obstacle(task, machines):
+                return obstacle
         if unfinished:
             return f"job {facts.name} isn't complete: {self.describe(unfinished[0])}"
         total = facts.completed + left
-        return unless(not left, f"job {facts.name} has {facts.completed} of {total} completions")
+        return evaluate_goal(
+            not left, f"job {facts.name} has {facts.completed} of {total} completions"
+        )

@@ -1,84 +1,94 @@
-"""Finds the machines that are able to work for the swarm, whatever the managers believe."""
+"""Determines which machines are actually operational, regardless of what the managers believe."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.base import RunContext
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model import objects
 from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.node import Node
 from simswarm.swarm.node.credentials import Credentials
-from simswarm.swarm.pki.verify import validity_of
+from simswarm.swarm.pki.verify import get_validity_period
 from simswarm.worlds.sim.driver import Host
 
 
 class Machine(NamedTuple):
-    """A machine that runs an agent of the swarm."""
+    """A running machine that is a member of the swarm."""
 
     host: Host
     node: Node
     credentials: Credentials
     stored: objects.Node
-    """Its node object."""
+    """The machine's node object in the store."""
     wall: Instant
-    """The time of its own clock."""
+    """The current time on the machine's wall clock."""
 
     @property
     def name(self) -> str:
-        """Its name in the scenario."""
+        """The machine's name in the scenario."""
         return self.host.name
 
     @property
     def has_valid_certificate(self) -> bool:
-        """True if its certificate is valid by its own clock."""
-        begin, end = validity_of(self.credentials.chain)
+        """True if the machine's certificate is valid according to its own clock."""
+        begin, end = get_validity_period(self.credentials.chain)
         return begin <= self.wall <= end
 
 
 class Machines:
-    """The machines of a swarm at one moment."""
+    """A snapshot of the swarm's machines, classified by whether they are operational."""
 
-    def __init__(self, run: Observed) -> None:
+    def __init__(self, run: RunContext) -> None:
         self._run = run
-        self.running = {machine.stored.id: machine for machine in _running(run)}
-        """By node id."""
-        valid = {id: one for id, one in self.running.items() if one.has_valid_certificate}
+        self.running = {machine.stored.id: machine for machine in _find_running_machines(run)}
+        """The running swarm members, by node id."""
+        valid = {
+            id: machine for id, machine in self.running.items() if machine.has_valid_certificate
+        }
         self.managers = {
-            one.name: one.node.manager
-            for one in valid.values()
-            if one.node.manager is not None and one.name in run.view.members
+            machine.name: machine.node.manager
+            for machine in valid.values()
+            if machine.node.manager is not None and machine.name in run.view.members
         }
-        """The members of the Raft group that can work, by name."""
+        """The Raft members that are running and have a valid certificate, by name."""
         self._addresses = {run.world.hosts[name].config.address for name in self.managers}
-        self.stranded = [id for id, one in valid.items() if is_stranded(run, one.node)]
-        """The ids of removed managers that never hear of their removal."""
+        self.stranded = [
+            id for id, machine in valid.items() if is_unaware_of_removal(run, machine.node)
+        ]
+        """The ids of removed managers that will never learn of their removal."""
         self.working = {
-            id: one
-            for id, one in valid.items()
-            if self.knows_manager(one.node) and not is_leaving(one.node) and id not in self.stranded
+            id: machine
+            for id, machine in valid.items()
+            if self.has_manager_address(machine.node)
+            and not is_leaving(machine.node)
+            and id not in self.stranded
         }
-        """Those that must have a session, by node id."""
+        """The operational machines, which must have a dispatcher session, by node id."""
 
-    def knows_manager(self, node: Node) -> bool:
-        """True if a machine has the address of a manager that works. One that was away while all
-        its managers were replaced has none."""
+    def has_manager_address(self, node: Node) -> bool:
+        """Return True if a machine has the address of an operational manager.
+
+        A machine that was offline while all its managers were replaced has no such address.
+        """
         config = node.lifecycle.config
         known = (config.address, *config.managers)
         return not config.managers or not self._addresses.isdisjoint(known)
 
     @property
     def leader(self) -> Manager | None:
-        """The leader, once it has applied the entries of earlier terms."""
+        """The current Raft leader, or None until it has applied all entries of earlier terms."""
         manager = self.managers.get(self._run.view.truth.leader)
         return manager if manager is not None and manager.is_leader else None
 
     def expected_state(self, node: objects.Node) -> NodeState | None:
-        """Return the state that the managers must give a node; None if that is open. A node that
-        never had a session stays unknown."""
+        """Return the state that the managers must assign to a node, or None if it is undetermined.
+
+        A node that never had a session remains in the state `unknown`.
+        """
         if node.id in self.working:
             return NodeState.READY
         is_off = node.id not in self.running and bool(node.status.address)
@@ -86,7 +96,7 @@ class Machines:
 
     @property
     def is_steady(self) -> bool:
-        """True if there is a leader, and it knows which nodes are up."""
+        """True if there is a leader, and every node's stored state matches its actual state."""
         return self.leader is not None and all(
             self.expected_state(facts.node) in (None, facts.node.status.state)
             for facts in self._run.view.committed.nodes.values()
@@ -94,15 +104,15 @@ class Machines:
 
 
 def is_leaving(node: Node) -> bool:
-    """True while a machine removes its tasks in order to leave the swarm."""
+    """Return True if a machine is removing its tasks in order to leave the swarm."""
     return node.agent is not None and node.agent.is_leaving and node.lifecycle.idle is None
 
 
-def is_stranded(run: Observed, node: Node) -> bool:
-    """True if a machine runs a manager that was removed, and that nobody will tell so.
+def is_unaware_of_removal(run: RunContext, node: Node) -> bool:
+    """Return True if a machine runs a removed manager that will never learn of its removal.
 
-    A removed manager is told when it asks a member for its vote. It never asks if its log ends
-    before the entry that added it. Its agent talks to no other manager.
+    A removed manager finds out when it requests a vote from a member. It never requests votes if
+    its log ends before the entry that added it, and its agent contacts no other manager.
     """
     truth = run.view.truth
     if node.manager is None or not truth.group:
@@ -112,10 +122,12 @@ def is_stranded(run: Observed, node: Node) -> bool:
     if raft.id in truth.group or raft.id in consensus.group.removed:
         return False
     asked = raft.voter_peers if raft.is_voter else ()
-    return not any(id in truth.group and truth.serves(truth.group[id]) for id in asked)
+    return not any(
+        id in truth.group and truth.is_functioning_manager(truth.group[id]) for id in asked
+    )
 
 
-def _running(run: Observed) -> Iterable[Machine]:
+def _find_running_machines(run: RunContext) -> Iterable[Machine]:
     nodes = run.view.committed.nodes
     for host in run.world.hosts.values():
         node = host.node

@@ -1,1 +1,1 @@
-"""Checks how soon and at what cost a swarm does its work, and that updates keep their promises."""
+"""Checks the latency and the amount of a swarm's work, and the guarantees of rolling updates."""

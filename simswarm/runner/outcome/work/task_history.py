@@ -1,4 +1,4 @@
-"""Checks that the task reaper keeps as many tasks as the history limit allows, and the newest ones.
+"""Checks that the task reaper retains the newest tasks, up to the task history limit.
 
 Source: swarmkit manager/orchestrator/taskreaper.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.check.swarm.committed_history import is_desired, slot_of
+from simswarm.check.swarm.committed_history import get_slot_key, is_desired
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import OutcomeCheck
 from simswarm.swarm.base.time import Instant
@@ -16,7 +16,7 @@ from simswarm.swarm.store import Change
 
 
 class TaskHistoryIsKept(OutcomeCheck):
-    """A slot in use loses only tasks beyond the history limit, the oldest first."""
+    """Checks that an active slot loses only tasks beyond the history limit, oldest first."""
 
     rule = "task history is kept"
 
@@ -28,29 +28,35 @@ class TaskHistoryIsKept(OutcomeCheck):
             service = history.services.get(task.service_id)
             if service is None or service.job is not None or task.desired_state == TaskState.REMOVE:
                 continue
-            left = list(history.tasks_in(slot_of(task)))
-            is_in_use = any(is_desired(other) and other not in history.created for other in left)
+            remaining = list(history.get_slot_tasks(get_slot_key(task)))
+            is_in_use = any(
+                is_desired(other) and other not in history.created for other in remaining
+            )
             if not is_in_use or not (task.slot or task.node_id in history.nodes):
                 continue
             policy = service.spec.task.restart
             limit = history.cluster.spec.task_history_limit
-            self._check(
-                task, left, policy.max_attempts + 1 if policy and policy.max_attempts else limit
+            self._check_deletion(
+                task,
+                remaining,
+                policy.max_attempts + 1 if policy and policy.max_attempts else limit,
             )
 
-    def _check(self, task: Task, left: Sequence[Task], limit: int) -> None:
+    def _check_deletion(self, task: Task, remaining: Sequence[Task], limit: int) -> None:
         self.checked += 1
         # tasks of a slot that was scaled away count until they are deleted, in the same entry
-        kept = len(left) + sum(
-            other.desired_state == TaskState.REMOVE and slot_of(other) == slot_of(task)
+        kept = len(remaining) + sum(
+            other.desired_state == TaskState.REMOVE and get_slot_key(other) == get_slot_key(task)
             for other in self.run.monitor.history.deleted
         )
         if limit < 0 or kept < limit:
             self.fail(f"{describe(task)} is deleted, which leaves {kept} tasks (limit {limit})")
-        for other in left:
-            if other.status.state > TaskState.RUNNING and _reported(other) < _reported(task):
+        for other in remaining:
+            if other.status.state > TaskState.RUNNING and _get_status_time(
+                other
+            ) < _get_status_time(task):
                 self.fail(f"{describe(task)} is deleted before the older {describe(other)}")
 
 
-def _reported(task: Task) -> Instant:
+def _get_status_time(task: Task) -> Instant:
     return task.status.applied_at or task.status.timestamp

@@ -1,30 +1,33 @@
-"""The base class of checks that demand work in time while the swarm is calm."""
+"""The base class of checks that enforce deadlines while the swarm is quiescent."""
 
 from __future__ import annotations
 
-from simswarm.runner.outcome.base import Observed, OutcomeCheck
+from simswarm.runner.outcome.base import OutcomeCheck, RunContext
 from simswarm.runner.outcome.disturbances import SWARM
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 
-REACTION: Duration = 500 * MILLISECOND
-"""The time in which a calm leader acts on a change. Its loops collect changes for 100 ms, and an
-entry is committed within milliseconds."""
+REACTION_TIME: Duration = 500 * MILLISECOND
+"""The time within which a fault-free leader acts on a change. Its control loops batch changes for
+100 ms, and a log entry is committed within milliseconds.
+"""
 
 
 class TimedCheck(OutcomeCheck):
-    """A check with deadlines. `on_deadline` is called at a step of the leader, once all that the
-    leader has written is committed."""
+    """Base class for checks with deadlines.
 
-    def __init__(self, run: Observed) -> None:
+    `on_deadline` is called during a step of the leader, once all its writes are committed.
+    """
+
+    def __init__(self, run: RunContext) -> None:
         super().__init__(run)
         self.history = run.monitor.history
         self.disturbances = run.disturbances
 
-    def calm_since(self, node: str = SWARM) -> Instant:
-        """Return the time since which nothing has hindered the leader, or this node."""
-        return max(self.disturbances.since(node), self.history.stalled_until)
+    def quiescent_since(self, node: str = SWARM) -> Instant:
+        """Return the time since which no fault or stall has affected the leader or this node."""
+        return max(self.disturbances.quiescent_since(node), self.history.stalled_until)
 
-    def look_again(self, key: str, after: Duration) -> None:
-        """Set a deadline, in place of an earlier one with this key."""
+    def reset_deadline(self, key: str, after: Duration) -> None:
+        """Schedule the deadline `key` to expire after a delay, replacing any earlier deadline."""
         self.history.deadlines.cancel(self, key)
-        self.history.deadlines.expect(self, key, after)
+        self.history.deadlines.schedule(self, key, after)

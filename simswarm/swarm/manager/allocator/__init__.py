@@ -1,4 +1,4 @@
-"""Allocates what tasks need before they can be placed: subnets, addresses and published ports.
+"""Allocates the subnets, IP addresses and published ports that tasks need before scheduling.
 
 Reading order: `networks` (subnets and the addresses in them), `services` (ports and virtual
 addresses), `allocator` (addresses of tasks and nodes, and the control loop).

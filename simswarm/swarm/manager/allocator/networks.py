@@ -2,15 +2,15 @@
 
     Network ──allocate──> pools (subnet, gateway), VXLAN ids ──take_address──> addresses
 
-Node-local networks (bridge, host, …) get nothing: each node manages them itself.
+Node-local networks (bridge, host, …) need no allocation: each node manages them itself.
 
 Invariants:
     I1. An address in use is not allocated again.
-    I2. A network gets everything or nothing.
+    I2. The allocation of a network is all-or-nothing.
 
 Source: swarmkit manager/allocator/cnmallocator/networkallocator.go (Allocate, Deallocate,
 allocatePools, allocateDriverState); libnetwork drivers/overlay/ovmanager (ids from 4096).
-Not here: which addresses a service, task or node needs (`services.py`, `allocator.py`).
+`services.py` and `allocator.py` decide which addresses a service, task or node needs.
 """
 
 from __future__ import annotations
@@ -19,30 +19,30 @@ import ipaddress
 from collections.abc import Iterable
 from functools import lru_cache
 
-from simswarm.swarm.base.numerals import whole_number
+from simswarm.swarm.base.numerals import parse_unsigned
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.defaults import ADDRESS_POOL, SUBNET_SIZE
 from simswarm.swarm.model.networks import (
     NODE_LOCAL_DRIVERS,
     OVERLAY,
     VXLAN_IDS,
-    AddressPlan,
     Attachment,
     Driver,
+    IpamConfig,
     Subnet,
 )
 from simswarm.swarm.model.objects import Network
 
 
-class Numbers:
-    """Allocates numbers one after another: ports, VXLAN ids, addresses of a subnet.
+class NumberAllocator:
+    """A sequential allocator of integers: ports, VXLAN ids, or address offsets within a subnet.
 
         0 1 2 3 4 5 6 7      # taken    ^ next search starts here
         # # # . . # . .
                 ^
 
-    A search starts behind the number found last and wraps around, so that a released number is
-    not reused at once. Taking a specific number doesn't move the start.
+    A search starts after the last number found and wraps around, so that a released number is
+    not reused immediately. Allocating a specific number doesn't move the start.
 
     Invariants:
         I1. A number is not allocated again before it is released.
@@ -62,28 +62,28 @@ class Numbers:
         return number in self._taken
 
     def take(self, number: int) -> bool:
-        """Take this number. False: it is taken or out of range."""
+        """Allocate a specific number. Return False if it is in use or out of range."""
         if number in self._taken or not 0 <= number < self._size:
             return False
         self._taken[number] = None
         return True
 
-    def take_next(self, first: int = 0, last: int | None = None) -> int | None:
-        """Take the next free number from `first` to `last`. None: all are taken."""
+    def allocate_next_free(self, first: int = 0, last: int | None = None) -> int | None:
+        """Allocate the next free number from `first` to `last`. Return None if none is free."""
         end = self._size if last is None else min(last + 1, self._size)
         begin = max(first, self._next)
-        found = self._free(begin, end)
-        if found is None:
-            found = self._free(first, min(begin, end))
-        if found is not None:
-            self._taken[found] = None
-            self._next = found + 1
-        return found
+        number = self._find_free_number(begin, end)
+        if number is None:
+            number = self._find_free_number(first, min(begin, end))
+        if number is not None:
+            self._taken[number] = None
+            self._next = number + 1
+        return number
 
     def release(self, number: int) -> None:
         self._taken.pop(number, None)
 
-    def _free(self, first: int, end: int) -> int | None:
+    def _find_free_number(self, first: int, end: int) -> int | None:
         taken = self._taken
         if end - first > 0 and len(taken) >= self._size:
             return None
@@ -95,9 +95,9 @@ _parse_address = lru_cache(maxsize=1024)(ipaddress.ip_address)
 
 
 class Pool:
-    """A subnet, or a range of one, from which a network takes its addresses."""
+    """A subnet, or an address range within a subnet, from which IP addresses are allocated."""
 
-    def __init__(self, subnet: Net, numbers: Numbers, range: str = "") -> None:
+    def __init__(self, subnet: Net, numbers: NumberAllocator, range: str = "") -> None:
         self.subnet = subnet
         self.range = range
         self.gateway = ""
@@ -109,36 +109,37 @@ class Pool:
             self._last = int(part.broadcast_address) - base
 
     def take(self, address: str = "") -> str | None:
-        """Take this address, or the next free one. None: not available.
+        """Allocate the given address, or the next free address if `address` is empty.
 
-        The result includes the prefix length: `10.0.1.3/24`.
+        Returns:
+            The address with its prefix length (`10.0.1.3/24`), or None if it is unavailable.
         """
         if not address:
-            number = self._numbers.take_next(self._first, self._last)
-            return None if number is None else self._format(number)
-        number = self._offset(address)
+            number = self._numbers.allocate_next_free(self._first, self._last)
+            return None if number is None else self._format_address(number)
+        number = self._get_address_offset(address)
         if number is None or not self._numbers.take(number):
             return None
-        return self._format(number)
+        return self._format_address(number)
 
-    def take_gateway(self, address: str = "") -> bool:
-        """Take this address, or the next free one, for the gateway. False: not available."""
+    def allocate_gateway(self, address: str = "") -> bool:
+        """Allocate the given or next free address as the gateway. Return False if unavailable."""
         self.gateway = (self.take(address) or "").partition("/")[0]
         return bool(self.gateway)
 
     def contains(self, address: str) -> bool:
-        """True if the address belongs to the subnet."""
-        return self._offset(address) is not None
+        """Return True if the address belongs to the subnet."""
+        return self._get_address_offset(address) is not None
 
     def release(self, address: str) -> None:
-        number = self._offset(address)
+        number = self._get_address_offset(address)
         if number is not None:
             self._numbers.release(number)
 
-    def _format(self, number: int) -> str:
+    def _format_address(self, number: int) -> str:
         return f"{self.subnet.network_address + number}/{self.subnet.prefixlen}"
 
-    def _offset(self, address: str) -> int | None:
+    def _get_address_offset(self, address: str) -> int | None:
         try:
             requested = _parse_address(address.partition("/")[0])
         except ValueError:
@@ -149,12 +150,12 @@ class Pool:
         return number if 0 <= number < self.subnet.num_addresses else None
 
 
-class Pools:
-    """Allocates subnets, and addresses within them.
+class SubnetAllocator:
+    """An IP address manager (IPAM) that allocates subnets and creates a `Pool` for each.
 
-    A network asks for a certain subnet, or gets the next one of the swarm's address pool that
-    overlaps none in use. Several networks can share a subnet if each asks for another range of
-    it. They then also share its numbers.
+    A network requests a specific subnet, or gets the next subnet of the swarm's address pool that
+    overlaps none in use. Several networks can share a subnet if each requests a different range of
+    it. They then also share its address allocator.
 
     Invariants:
         I1. Subnets in use don't overlap, except those requested with a range: libnetwork only
@@ -167,8 +168,13 @@ class Pools:
     def __init__(
         self, pool: str = ADDRESS_POOL, size: int = SUBNET_SIZE, *, ipv6: bool = True
     ) -> None:
-        """`pool`, ranges separated by commas, is divided into subnets of prefix length `size`.
-        Without `ipv6`, no IPv6 subnet is available."""
+        """Divide the swarm's address pool into subnets.
+
+        Args:
+            pool: Comma-separated CIDR ranges.
+            size: The prefix length of each subnet.
+            ipv6: If False, all requests for IPv6 subnets fail.
+        """
         self._ipv6 = ipv6
         step = 1 << (32 - size)
         self._starts = [
@@ -179,28 +185,32 @@ class Pools:
         self._size = size
         self._next = 0
         """Index of the subnet in the pool that is tried next."""
-        self._subnets: dict[Net, tuple[Numbers, int]] = {}
-        """Subnet → its numbers, and the number of pools that use it."""
+        self._subnets: dict[Net, tuple[NumberAllocator, int]] = {}
+        """Subnet → its address allocator, and the number of pools that use the subnet."""
         self._ranges: dict[tuple[Net, str], None] = {}
 
     def request(self, subnet: str = "", range: str = "") -> Pool | None:
-        """Return a pool on this subnet, or on the next free one. None: not available."""
+        """Return a pool in the given or the next free subnet, or None if it is unavailable."""
         if not subnet:
-            found = None if range else self._next_default()
-            return None if found is None else self._add(found, "")
+            free_subnet = None if range else self._find_free_default_subnet()
+            return None if free_subnet is None else self._add_pool(free_subnet, "")
         try:
-            wanted = ipaddress.ip_network(subnet, strict=False)
-            part = ipaddress.ip_network(range, strict=False) if range else None
+            requested = ipaddress.ip_network(subnet, strict=False)
+            requested_range = ipaddress.ip_network(range, strict=False) if range else None
         except ValueError:
             return None
-        if wanted.version == 6 and not self._ipv6:
+        if requested.version == 6 and not self._ipv6:
             return None
-        if part is None:
-            return None if self._overlaps_used(wanted) else self._add(wanted, "")
-        if (wanted, range) in self._ranges or not _is_within(part, wanted):
+        if requested_range is None:
+            return (
+                None
+                if self._overlaps_allocated_subnet(requested)
+                else self._add_pool(requested, "")
+            )
+        if (requested, range) in self._ranges or not _is_subnet_of(requested_range, requested):
             return None
-        self._ranges[wanted, range] = None
-        return self._add(wanted, range)
+        self._ranges[requested, range] = None
+        return self._add_pool(requested, range)
 
     def release(self, pool: Pool) -> None:
         """Release a pool and its gateway."""
@@ -210,10 +220,10 @@ class Pools:
         if users > 1:
             self._subnets[pool.subnet] = numbers, users - 1
 
-    def _add(self, subnet: Net, range: str) -> Pool:
+    def _add_pool(self, subnet: Net, range: str) -> Pool:
         allocated = self._subnets.get(subnet)
         if allocated is None:
-            numbers, users = Numbers(subnet.num_addresses), 0
+            numbers, users = NumberAllocator(subnet.num_addresses), 0
             numbers.take(0)
             if subnet.version == 4:
                 numbers.take(subnet.num_addresses - 1)
@@ -222,24 +232,24 @@ class Pools:
         self._subnets[subnet] = numbers, users + 1
         return Pool(subnet, numbers, range)
 
-    def _overlaps_used(self, subnet: Net) -> bool:
-        return any(_overlap(subnet, other) for other in self._subnets)
+    def _overlaps_allocated_subnet(self, subnet: Net) -> bool:
+        return any(_subnets_overlap(subnet, other) for other in self._subnets)
 
-    def _next_default(self) -> Net | None:
-        """Return the next subnet of the address pool that overlaps none in use.
+    def _find_free_default_subnet(self) -> Net | None:
+        """Return the next subnet of the default address pool that overlaps no allocated subnet.
 
         As with numbers, released subnets are reused last.
         """
         total = sum(map(len, self._starts))
-        for turn in range(total):
-            place = (self._next + turn) % total
-            subnet = self._default_subnet(place)
-            if subnet not in self._subnets and not self._overlaps_used(subnet):
-                self._next = (place + 1) % total
+        for offset in range(total):
+            index = (self._next + offset) % total
+            subnet = self._get_default_subnet(index)
+            if subnet not in self._subnets and not self._overlaps_allocated_subnet(subnet):
+                self._next = (index + 1) % total
                 return subnet
         return None
 
-    def _default_subnet(self, index: int) -> Net:
+    def _get_default_subnet(self, index: int) -> Net:
         for starts in self._starts:
             if index < len(starts):
                 break
@@ -247,15 +257,15 @@ class Pools:
         return ipaddress.IPv4Network((starts[index], self._size))
 
 
-def _overlap(first: Net, other: Net) -> bool:
-    """True if one subnet contains the first address of the other."""
-    return _is_within(first, other) or _is_within(other, first)
+def _subnets_overlap(first: Net, second: Net) -> bool:
+    """Return True if either subnet contains the first address of the other."""
+    return _is_subnet_of(first, second) or _is_subnet_of(second, first)
 
 
-def _is_within(part: Net, whole: Net) -> bool:
-    first = int(part.network_address)
-    return part.version == whole.version and int(whole.network_address) <= first <= int(
-        whole.broadcast_address
+def _is_subnet_of(inner: Net, outer: Net) -> bool:
+    first = int(inner.network_address)
+    return inner.version == outer.version and int(outer.network_address) <= first <= int(
+        outer.broadcast_address
     )
 
 
@@ -264,8 +274,8 @@ VXLAN_ID_COUNT = 1 << 24
 DEFAULT_IPAM = "default"
 
 
-class _Allocated:
-    """The allocations of one network."""
+class _NetworkAllocation:
+    """The resources, such as address pools, that are allocated to one network."""
 
     def __init__(self, *, ingress: bool, pools: list[Pool], vxlan_ids: list[int]) -> None:
         self.ingress = ingress
@@ -277,69 +287,73 @@ class _Allocated:
 
 
 class Networks:
-    """All allocated networks."""
+    """The subnets, VXLAN ids and IP addresses allocated to all networks."""
 
-    def __init__(self, pools: Pools) -> None:
+    def __init__(self, pools: SubnetAllocator) -> None:
         self._pools = pools
-        self._vxlan_ids = Numbers(VXLAN_ID_COUNT)
-        self._networks: dict[str, _Allocated] = {}
-        self.held = 0
+        self._vxlan_ids = NumberAllocator(VXLAN_ID_COUNT)
+        self._networks: dict[str, _NetworkAllocation] = {}
+        self.allocated_count = 0
         """Number of addresses in use, without gateways."""
         self.ingress = ""
         """Id of the ingress network, or empty."""
 
     def __contains__(self, id: str) -> bool:
-        """True if the network is allocated."""
+        """Return True if the network is allocated."""
         return id in self._networks
 
     def is_ingress(self, id: str) -> bool:
-        """True for the ingress network, if it is allocated."""
+        """Return True if the network is allocated and is the ingress network."""
         return id in self._networks and self._networks[id].ingress
 
     def is_node_local(self, id: str) -> bool:
-        """True if the network, which must be allocated, is node-local."""
+        """Return True if the network, which must be allocated, is node-local."""
         return not self._networks[id].pools
 
     def allocate(self, network: Network) -> Network | None:
-        """Allocate a network, or restore what it already has. None: not possible."""
+        """Allocate a network's subnets and VXLAN ids, or restore its existing allocation.
+
+        Returns:
+            The network with its allocation filled in, or None if the allocation failed.
+        """
         driver = network.spec.driver_name
         if driver in NODE_LOCAL_DRIVERS:
-            self._networks[network.id] = _Allocated(ingress=False, pools=[], vxlan_ids=[])
-            return replace(network, state=Driver(driver), addresses=AddressPlan(Driver()))
-        ipam = _ipam_driver(network)
+            self._networks[network.id] = _NetworkAllocation(ingress=False, pools=[], vxlan_ids=[])
+            return replace(network, state=Driver(driver), addresses=IpamConfig(Driver()))
+        ipam = _get_ipam_driver(network)
         if driver != OVERLAY or ipam.name != DEFAULT_IPAM:
             return None
-        found = self._allocate_pools(network)
-        if found is None:
+        allocation = self._allocate_pools(network)
+        if allocation is None:
             return None
-        pools, subnets = found
-        options = _driver_options(network)
+        pools, subnets = allocation
+        options = _merge_driver_options(network)
         vxlan_ids = self._allocate_vxlan_ids(options.pop(VXLAN_IDS, ""), len(pools))
         if vxlan_ids is None:
             self._release_pools(pools)
             return None
-        self._networks[network.id] = _Allocated(
+        self._networks[network.id] = _NetworkAllocation(
             ingress=network.spec.ingress, pools=pools, vxlan_ids=vxlan_ids
         )
         options[VXLAN_IDS] = ",".join(map(str, vxlan_ids))
         state = Driver(driver, labels(options))
-        return replace(network, state=state, addresses=AddressPlan(ipam, tuple(subnets)))
+        return replace(network, state=state, addresses=IpamConfig(ipam, tuple(subnets)))
 
     def release(self, id: str) -> bool:
-        """Release everything that a network has. False: it was not allocated."""
+        """Release a network's addresses, subnets and VXLAN ids. Return False if not allocated."""
         allocated = self._networks.pop(id, None)
         if allocated is None:
             return False
         for address, pool in allocated.addresses.items():
             pool.release(address)
-        self.held -= len(allocated.addresses)
+        self.allocated_count -= len(allocated.addresses)
         self._release_pools(allocated.pools)
         for number in allocated.vxlan_ids:
             self._vxlan_ids.release(number)
         return True
 
     def take_address(self, id: str, address: str = "") -> str | None:
-        """Allocate this address of a network, or the next free one. None: not available."""
+        """Allocate the given or next free address of a network. Return None if unavailable."""
         allocated = self._networks[id]
         for pool in allocated.pools:
             if address and not pool.contains(address):
@@ -347,26 +361,26 @@ class Networks:
             taken = pool.take(address)
             if taken is not None:
                 allocated.addresses[taken] = pool
-                self.held += 1
+                self.allocated_count += 1
                 return taken
             if address:
                 return None
         return None
 
     def has_address(self, id: str, address: str) -> bool:
-        """True if the address is in use."""
+        """Return True if the address is allocated in the network."""
         return id in self._networks and address in self._networks[id].addresses
 
     def release_address(self, id: str, address: str) -> None:
-        """Release an address. If its network is gone, there is nothing to do."""
+        """Release an address. Do nothing if its network was already released."""
         allocated = self._networks.get(id)
         pool = None if allocated is None else allocated.addresses.pop(address, None)
         if pool is not None:
             pool.release(address)
-            self.held -= 1
+            self.allocated_count -= 1
 
     def restore(self, attachments: Iterable[Attachment]) -> None:
-        """Mark as used the addresses that a task or node already has, when a leader starts."""
+        """Mark the existing addresses of a task or node as in use. Called when a leader starts."""
         for attachment in attachments:
             for address in attachment.addresses:
                 if attachment.network_id in self._networks:
@@ -379,14 +393,14 @@ class Networks:
                 self.release_address(attachment.network_id, address)
 
     def _allocate_pools(self, network: Network) -> tuple[list[Pool], list[Subnet]] | None:
-        plan = network.addresses or network.spec.addresses or AddressPlan()
+        plan = network.addresses or network.spec.addresses or IpamConfig()
         pools: list[Pool] = []
         subnets: list[Subnet] = []
         for requested in plan.subnets or (Subnet(),):
             pool = self._pools.request(requested.subnet, requested.range)
             if pool is not None:
                 pools.append(pool)
-            if pool is None or not pool.take_gateway(requested.gateway):
+            if pool is None or not pool.allocate_gateway(requested.gateway):
                 self._release_pools(pools)
                 return None
             subnet = requested.subnet or str(pool.subnet)
@@ -394,17 +408,17 @@ class Networks:
         return pools, subnets
 
     def _allocate_vxlan_ids(self, requested: str, count: int) -> list[int] | None:
-        """Allocate one id per subnet, starting with the requested ones."""
-        wanted = (
-            [whole_number(text, 2**32 - 1) for text in requested.split(",")] if requested else []
+        """Allocate one VXLAN id per subnet, using the explicitly requested ids first."""
+        requested_ids = (
+            [parse_unsigned(text, 2**32 - 1) for text in requested.split(",")] if requested else []
         )
-        if None in wanted:
+        if None in requested_ids:
             return None
         taken: list[int] = []
-        for place in range(count):
-            number = wanted[place] if place < len(wanted) else 0
+        for index in range(count):
+            number = requested_ids[index] if index < len(requested_ids) else 0
             if not number:
-                number = self._vxlan_ids.take_next(FIRST_VXLAN_ID)
+                number = self._vxlan_ids.allocate_next_free(FIRST_VXLAN_ID)
             elif not self._vxlan_ids.take(number):
                 number = None
             if number is None:
@@ -419,7 +433,7 @@ class Networks:
             self._pools.release(pool)
 
 
-def _ipam_driver(network: Network) -> Driver:
+def _get_ipam_driver(network: Network) -> Driver:
     plan = network.spec.addresses
     driver = None if plan is None else plan.driver
     if driver is None or not driver.name:
@@ -427,8 +441,8 @@ def _ipam_driver(network: Network) -> Driver:
     return driver
 
 
-def _driver_options(network: Network) -> dict[str, str]:
-    """Return the driver options of the spec, overridden by those that the network already has."""
+def _merge_driver_options(network: Network) -> dict[str, str]:
+    """Return the spec's driver options, overridden by the network's allocated driver state."""
     requested = () if network.spec.driver is None else network.spec.driver.options
     allocated = () if network.state is None else network.state.options
     return {**dict(requested), **dict(allocated)}

@@ -7,12 +7,12 @@ there. Services with endpoint mode `dnsrr` have none. Existing allocations are k
 new spec still asks for them.
 
 Invariants:
-    I1. A service gets everything or nothing. If nothing, its previous allocation is released, too,
+    I1. Allocation is all-or-nothing. On failure the service's previous allocation is released too,
         but stays in its object in the store (a quirk of Swarm, see `allocate`).
 
 Source: swarmkit manager/allocator/network.go (allocateService), cnmallocator/networkallocator.go
 (AllocateService, DeallocateService, IsServiceAllocated).
-Not here: when a service is allocated (`allocator.py`).
+`allocator.py` decides when a service is allocated.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.allocator.networks import Networks, Numbers
+from simswarm.swarm.manager.allocator.networks import Networks, NumberAllocator
 from simswarm.swarm.model.networks import VirtualAddress
 from simswarm.swarm.model.objects import Endpoint, Service
 from simswarm.swarm.model.specs import EndpointMode, EndpointSpec, Port, needs_ingress
 
-DYNAMIC_FIRST, DYNAMIC_LAST = 30_000, 32_767
-PORTS = 65_536
+FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT = 30_000, 32_767
+PORT_COUNT = 65_536
 
-_Key = tuple[str, str, int]
+_PortKey = tuple[str, str, int]
 
 
 class Ports:
@@ -45,21 +45,22 @@ class Ports:
     """
 
     def __init__(self) -> None:
-        self._numbers = {protocol: Numbers(PORTS) for protocol in ("tcp", "udp", "sctp")}
+        self._numbers = {
+            protocol: NumberAllocator(PORT_COUNT) for protocol in ("tcp", "udp", "sctp")
+        }
         for numbers in self._numbers.values():
             numbers.take(0)
 
     @property
-    def held(self) -> int:
+    def allocated_count(self) -> int:
         """Number of ports in use."""
         return sum(len(numbers) - 1 for numbers in self._numbers.values())
 
     def take(self, ports: Iterable[Port]) -> tuple[Port, ...] | None:
-        """Allocate these ports, choosing numbers where none are given. None: not all are
-        available."""
+        """Allocate ports, choosing numbers where unspecified. Return None if any is unavailable."""
         taken: list[Port] = []
         for port in ports:
-            allocated = self._take(port) if port.mode == "ingress" else port
+            allocated = self._allocate_port(port) if port.mode == "ingress" else port
             if allocated is None:
                 self.release(taken)
                 return None
@@ -71,53 +72,57 @@ class Ports:
             if port.mode == "ingress":
                 self._numbers[port.protocol].release(port.published)
 
-    def _take(self, port: Port) -> Port | None:
+    def _allocate_port(self, port: Port) -> Port | None:
         numbers = self._numbers[port.protocol]
         if port.published:
             return port if numbers.take(port.published) else None
-        number = numbers.take_next(DYNAMIC_FIRST, DYNAMIC_LAST)
+        number = numbers.allocate_next_free(FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT)
         return None if number is None else replace(port, published=number)
 
 
-def wanted_ports(spec: EndpointSpec, endpoint: Endpoint | None) -> tuple[Port, ...]:
-    """Return the ports that a spec asks for. Ports without a number keep the one that they have."""
+def list_requested_ports(spec: EndpointSpec, endpoint: Endpoint | None) -> tuple[Port, ...]:
+    """Return the ports that a spec requests. Dynamically assigned ports keep their numbers."""
     if endpoint is None or len(spec.ports) != len(endpoint.ports):
         return spec.ports
-    had = _AllocatedPorts(endpoint)
+    allocated = _AllocatedPorts(endpoint)
     fixed = [port for port in spec.ports if port.mode != "ingress" or port.published]
     for port in fixed:
         if port.mode == "ingress":
-            had.take(port)
-    left_open = [port for port in spec.ports if port.mode == "ingress" and not port.published]
-    return (*fixed, *(had.take(port) or port for port in left_open))
+            allocated.take(port)
+    dynamic = [port for port in spec.ports if port.mode == "ingress" and not port.published]
+    return (*fixed, *(allocated.take(port) or port for port in dynamic))
 
 
-def has_ports_of(spec: EndpointSpec | None, endpoint: Endpoint | None) -> bool:
-    """True if the endpoint has the ports of the spec. Of host ports only the target is compared;
-    see `misses_host_port`."""
+def has_requested_ports(spec: EndpointSpec | None, endpoint: Endpoint | None) -> bool:
+    """Return True if the endpoint has the ports that the spec requests.
+
+    Host-mode ports are compared by target port only; see `is_missing_host_port`.
+    """
     if spec is None or endpoint is None:
         return spec is None and endpoint is None
     if len(spec.ports) != len(endpoint.ports):
         return False
-    had = _AllocatedPorts(endpoint)
-    on_hosts = [port.target for port in endpoint.ports if port.mode == "host"]
+    allocated = _AllocatedPorts(endpoint)
+    host_targets = [port.target for port in endpoint.ports if port.mode == "host"]
     ingress = [port for port in spec.ports if port.mode == "ingress"]
-    return all(
-        had.take(port) is not None for port in sorted(ingress, key=lambda port: not port.published)
-    ) and all(port.target in on_hosts for port in spec.ports if port.mode == "host")
+    # Match ports with a fixed number first: a dynamic port would match any allocated number.
+    ingress.sort(key=lambda port: not port.published)
+    if any(allocated.take(port) is None for port in ingress):
+        return False
+    return all(port.target in host_targets for port in spec.ports if port.mode == "host")
 
 
-def misses_host_port(spec: EndpointSpec | None, endpoint: Endpoint | None) -> bool:
-    """True if a host port of the spec, with its number, is missing in the endpoint."""
+def is_missing_host_port(spec: EndpointSpec | None, endpoint: Endpoint | None) -> bool:
+    """Return True if the spec publishes a fixed host-mode port that is not in the endpoint."""
     if spec is None:
         return False
-    had = _AllocatedPorts(endpoint, "host")
-    on_hosts = [port for port in spec.ports if port.mode == "host" and port.published]
-    return any(had.take(port) is None for port in on_hosts)
+    allocated = _AllocatedPorts(endpoint, "host")
+    host_ports = [port for port in spec.ports if port.mode == "host" and port.published]
+    return any(allocated.take(port) is None for port in host_ports)
 
 
 def with_host_ports(spec: EndpointSpec, endpoint: Endpoint | None) -> Endpoint:
-    """Return the endpoint with the host ports of the spec instead of its own."""
+    """Return a copy of the endpoint whose host-mode ports are replaced by those in the spec."""
     base = endpoint or Endpoint()
     kept = [port for port in base.ports if port.mode != "host"]
     new = [port for port in spec.ports if port.mode == "host"]
@@ -125,31 +130,38 @@ def with_host_ports(spec: EndpointSpec, endpoint: Endpoint | None) -> Endpoint:
 
 
 class _AllocatedPorts:
-    """Allocated ports, to be matched with those of a spec: by name, protocol and target, and by
-    number if the spec has one."""
+    """The allocated ports of an endpoint, indexed for matching against the ports of a spec.
+
+    Ports match by name, protocol and target port, and by published port if the spec sets it.
+    """
 
     def __init__(self, endpoint: Endpoint | None, mode: str = "ingress") -> None:
-        self._by_key: dict[_Key, dict[int, Port]] = {}
+        self._by_key: dict[_PortKey, dict[int, Port]] = {}
         for port in () if endpoint is None else endpoint.ports:
             if port.mode == mode:
-                self._by_key.setdefault(_key(port), {})[port.published] = port
+                self._by_key.setdefault(_get_port_key(port), {})[port.published] = port
 
     def take(self, port: Port) -> Port | None:
-        """Remove and return the allocated port that matches, or None."""
-        allocated = self._by_key.get(_key(port), {})
+        """Remove and return the allocated port that matches `port`. Return None if none matches."""
+        allocated = self._by_key.get(_get_port_key(port), {})
         if port.published:
             return allocated.pop(port.published, None)
         number = next((number for number in allocated if number), None)
         return None if number is None else allocated.pop(number)
 
 
-def _key(port: Port) -> _Key:
+def _get_port_key(port: Port) -> _PortKey:
     return port.name, port.protocol, port.target
 
 
 class AllocationResult(Value, frozen=True):
-    """The result of an attempt. `done`: everything is allocated. `retry`: try again after a
-    release."""
+    """The result of an attempt to allocate a service's ports and virtual IPs.
+
+    Attributes:
+        endpoint: The service's endpoint after the attempt.
+        done: True if the allocation succeeded.
+        retry: True if the allocation should be retried after addresses or ports are released.
+    """
 
     endpoint: Endpoint | None
     done: bool
@@ -157,7 +169,7 @@ class AllocationResult(Value, frozen=True):
 
 
 class Services:
-    """Ports and VIPs of all services."""
+    """Allocates and releases the published ports and virtual IPs (VIPs) of services."""
 
     def __init__(self, networks: Networks, ports: Ports) -> None:
         self._networks = networks
@@ -166,17 +178,17 @@ class Services:
         """Ids of services that have VIPs."""
 
     def restore(self, service: Service) -> None:
-        """Mark as used what the service already has, when a leader starts."""
+        """Mark a service's existing ports and VIPs as in use. Called when a leader starts."""
         if service.endpoint is None:
             return
         for port in service.endpoint.ports:
             self.ports.take((port,))
         for vip in service.endpoint.virtual_ips:
-            self._take(vip)
+            self._allocate_vip(vip)
             self._with_vips[service.id] = None
 
     def is_allocated(self, service: Service) -> bool:
-        """True if the service has exactly what its spec asks for."""
+        """Return True if the service has exactly the ports and VIPs that its spec requests."""
         spec, endpoint = service.spec, service.endpoint
         wanted = [network.target for network in spec.task.networks]
         allocated = [] if endpoint is None else [vip.network_id for vip in endpoint.virtual_ips]
@@ -195,10 +207,10 @@ class Services:
         has_ports = (endpoint is not None and endpoint.ports) or (
             spec.endpoint is not None and spec.endpoint.ports
         )
-        return not has_ports or has_ports_of(spec.endpoint, endpoint)
+        return not has_ports or has_requested_ports(spec.endpoint, endpoint)
 
     def allocate(self, service: Service) -> AllocationResult:
-        """Allocate what a service's spec asks for.
+        """Allocate the ports and VIPs that a service's spec requests.
 
         If that fails, everything the service had is released, although its object in the store
         still lists it.
@@ -217,7 +229,7 @@ class Services:
             endpoint = self.release(service.id, endpoint)
         if spec is not None:
             assert endpoint is not None
-            wanted = wanted_ports(spec, endpoint)
+            wanted = list_requested_ports(spec, endpoint)
             self.ports.release(endpoint.ports)
             ports = self.ports.take(wanted)
             endpoint = replace(endpoint, ports=ports or ())
@@ -226,7 +238,7 @@ class Services:
         return self._allocate_addresses(service, replace(endpoint or Endpoint(), spec=spec))
 
     def release(self, id: str, endpoint: Endpoint) -> Endpoint:
-        """Release everything that a service has. Returns the endpoint without it."""
+        """Release a service's ports and VIPs, and return the endpoint without them."""
         for vip in endpoint.virtual_ips:
             self._networks.release_address(vip.network_id, vip.address)
         self.ports.release(endpoint.ports)
@@ -244,19 +256,19 @@ class Services:
         for vip in endpoint.virtual_ips:
             is_ingress = self._networks.is_ingress(vip.network_id) and needs_ingress(endpoint.spec)
             if is_ingress or vip.network_id in wanted:
-                taken = self._take(vip)
+                taken = self._allocate_vip(vip)
                 if taken is None:
-                    return self._fail(service, endpoint, allocated)
+                    return self._abort_allocation(service, endpoint, allocated)
                 allocated.append(taken)
             else:
                 self._networks.release_address(vip.network_id, vip.address)
-        had = [other.network_id for other in endpoint.virtual_ips]
+        previous_networks = [other.network_id for other in endpoint.virtual_ips]
         for id in wanted:
-            if id in had:
+            if id in previous_networks:
                 continue
-            taken = self._take(VirtualAddress(id))
+            taken = self._allocate_vip(VirtualAddress(id))
             if taken is None:
-                return self._fail(service, endpoint, allocated)
+                return self._abort_allocation(service, endpoint, allocated)
             allocated.append(taken)
         if allocated:
             self._with_vips[service.id] = None
@@ -264,7 +276,7 @@ class Services:
             self._with_vips.pop(service.id, None)
         return AllocationResult(replace(endpoint, virtual_ips=tuple(allocated)), done=True)
 
-    def _take(self, vip: VirtualAddress) -> VirtualAddress | None:
+    def _allocate_vip(self, vip: VirtualAddress) -> VirtualAddress | None:
         if vip.network_id not in self._networks:
             return None
         local = self._networks.is_node_local(vip.network_id)
@@ -273,14 +285,15 @@ class Services:
         address = self._networks.take_address(vip.network_id, vip.address)
         return None if address is None else VirtualAddress(vip.network_id, address)
 
-    def _fail(
+    def _abort_allocation(
         self, service: Service, endpoint: Endpoint, allocated: list[VirtualAddress]
     ) -> AllocationResult:
-        had = replace(endpoint, virtual_ips=(*endpoint.virtual_ips, *allocated))
-        return AllocationResult(self.release(service.id, had), done=False, retry=True)
+        partially_allocated = replace(endpoint, virtual_ips=(*endpoint.virtual_ips, *allocated))
+        return AllocationResult(
+            self.release(service.id, partially_allocated), done=False, retry=True
+        )
 
 
 def _is_dnsrr(spec: EndpointSpec | None) -> bool:
-    """True for `dnsrr`: the service's name resolves to the addresses of its tasks, without a
-    VIP."""
+    """Return True in DNS round-robin mode, where the service name resolves to task IPs."""
     return spec is not None and spec.mode is EndpointMode.DNSRR

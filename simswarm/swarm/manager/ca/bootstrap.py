@@ -1,6 +1,6 @@
 """Creates a new swarm: its root CA, join tokens and cluster object.
 
-    create_cluster_ca ──> NewSwarm ──first leader──> initialize_swarm ──committed──> cluster object
+    create_cluster_ca ──> InitialSwarmState ──first leader──> initialize_swarm ──> cluster object
                              └── kept on the first manager's disk until then
 
 Invariants:
@@ -28,39 +28,38 @@ from simswarm.swarm.model.objects import (
     RootCA,
 )
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole, NodeSpec
-from simswarm.swarm.pki.certificates import Authority, create_root, digest_of
+from simswarm.swarm.pki.certificates import Authority, compute_root_digest, create_root
 from simswarm.swarm.pki.encryption import KEY_BYTES
 from simswarm.swarm.pki.tokens import new_token
 from simswarm.swarm.store import NamedWrite, Tx, by_name
 
 
-class NewSwarm(Value, frozen=True):
+class InitialSwarmState(Value, frozen=True):
     """The initial state of a new swarm."""
 
     cluster_id: str
     root_ca: RootCA
     managers: tuple[tuple[str, str], ...] = ()
-    """Ids and names of managers that get certificates before there is a leader to create their
-    objects."""
+    """Ids and names of the managers whose certificates are issued before the first election."""
     unlock_key: bytes = b""
-    """Used if the swarm is created with autolock."""
+    """The key that unlocks managers. Used only if the swarm is created with autolock."""
 
 
-def create_cluster_ca(cluster_id: str, entropy: Entropy, now: Instant) -> NewSwarm:
-    """Create a root CA with join tokens. `now`: wall clock."""
-    root_ca = root_ca_of(create_root(entropy, now), entropy)
-    return NewSwarm(cluster_id, root_ca, unlock_key=entropy.bytes(KEY_BYTES))
+def create_cluster_ca(cluster_id: str, entropy: Entropy, now: Instant) -> InitialSwarmState:
+    """Create the root CA, join tokens and unlock key of a new swarm. `now` is wall-clock time."""
+    root_ca = build_root_ca(create_root(entropy, now), entropy)
+    return InitialSwarmState(cluster_id, root_ca, unlock_key=entropy.bytes(KEY_BYTES))
 
 
-def root_ca_of(root: Authority, entropy: Entropy) -> RootCA:
-    """Return the root as stored in the cluster object, with new join tokens."""
-    digest = digest_of(root.certificate)
+def build_root_ca(root: Authority, entropy: Entropy) -> RootCA:
+    """Build the cluster's `RootCA` record from a root certificate and key, with new join tokens."""
+    digest = compute_root_digest(root.certificate)
     worker, manager = new_token(digest, entropy).text, new_token(digest, entropy).text
     return RootCA(root.certificate, root.key, worker, manager)
 
 
-def authority_of(root_ca: RootCA) -> Authority:
-    """Return the CA that signs now: during a rotation the new one, cross-signed by the old one."""
+def get_signing_authority(root_ca: RootCA) -> Authority:
+    """Return the current signing CA. During a rotation, this is the cross-signed new root."""
     rotation = root_ca.rotation
     if rotation is None:
         return Authority(root_ca.certificate, root_ca.key)
@@ -69,7 +68,7 @@ def authority_of(root_ca: RootCA) -> Authority:
 
 def initialize_swarm(
     spec: ClusterSpec,
-    new_swarm: NewSwarm | None,
+    new_swarm: InitialSwarmState | None,
     node_id: str,
     node_name: str,
     description: NodeDescription,
@@ -77,7 +76,7 @@ def initialize_swarm(
 ) -> None:
     """Create the cluster object and the node objects of the first managers, if they are missing.
 
-    Every new leader writes this. `new_swarm`: None if this manager has joined an existing swarm.
+    Every new leader runs this write. `new_swarm` is None if this manager joined an existing swarm.
     """
     managers: tuple[tuple[str, str], ...] = ((node_id, node_name),)
     if new_swarm is not None and not tx.find(Cluster):
@@ -89,10 +88,10 @@ def initialize_swarm(
     for id, name in managers:
         if tx.get(Node, id) is None:
             node_description = description if id == node_id else NodeDescription()
-            tx.create(_manager(id, name, node_description))
+            tx.create(_build_manager_node(id, name, node_description))
 
 
-def _manager(id: str, name: str, description: NodeDescription) -> Node:
+def _build_manager_node(id: str, name: str, description: NodeDescription) -> Node:
     return Node(
         id,
         NodeSpec(name=name, role=NodeRole.MANAGER),
@@ -110,7 +109,7 @@ PREDEFINED = tuple(
 
 
 def create_default_networks(entropy: Entropy) -> NamedWrite:
-    """Return the write that creates the networks that every swarm has: ingress, bridge and host.
+    """Return a store write that creates the default networks: ingress, bridge and host.
 
     The ingress network is created once, together with the swarm; if a user removes it, it stays
     removed. The predefined networks exist on each node anyway, and are in the store so that

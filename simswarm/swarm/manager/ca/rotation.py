@@ -3,7 +3,7 @@
     new CA settings ──plan_rotation──> keep the root, or rotate to another one
                                           │ the key of a root is held by an external CA:
                                           v
-    ExternalApproval: is an external CA reachable for each such root? ──no──> the change is refused
+    ExternalCAValidator: is an external CA reachable for each such root? ──no──> change refused
                                           │ yes; the current one cross-signs the new root
                                           v
     RootRotation in the cluster object: the new root, cross-signed by the old one
@@ -22,7 +22,7 @@ Invariants:
 
 Source: swarmkit ca/reconciler.go; manager/controlapi/ca_rotation.go (validateCAConfig,
 newRootRotationObject, validateHasAtLeastOneExternalCA); ca/external.go (CrossSignRootCA).
-Not here: how a node renews its certificate (`node/enrolment.py`).
+A node's side of certificate renewal is implemented in `node/enrolment.py`.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec, NotLeader, SimswarmError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.ca.bootstrap import root_ca_of
-from simswarm.swarm.manager.ca.external_ca import ExternalCAClient, urls_for_root
+from simswarm.swarm.manager.ca.bootstrap import build_root_ca
+from simswarm.swarm.manager.ca.external_ca import ExternalCAClient, list_urls_for_root
 from simswarm.swarm.manager.work_queue import ControlLoop
 from simswarm.swarm.model.objects import (
     GOSSIP_KEYS,
@@ -53,14 +53,14 @@ from simswarm.swarm.pki.certificates import (
     Authority,
     create_root,
     cross_sign,
-    is_for,
-    is_root,
+    is_root_certificate,
     key_id,
-    normalized,
+    matches_private_key,
+    normalize_pem_chain,
 )
-from simswarm.swarm.pki.cfssl import root_request
+from simswarm.swarm.pki.cfssl import build_root_sign_request
 from simswarm.swarm.pki.keys import parse_key_pem
-from simswarm.swarm.pki.verify import validity_of
+from simswarm.swarm.pki.verify import get_validity_period
 from simswarm.swarm.store import Change, NamedWrite, Tx
 
 OWNER = "ca-rotation"
@@ -77,11 +77,11 @@ _RENEWING = (Issuance.RENEW, Issuance.PENDING, Issuance.ROTATE)
 # ── planning ─────────────────────────────────────────────────────────────────────────────────
 
 
-class RequiredCA(Value, frozen=True):
-    """A root whose key is held outside the swarm. One of the URLs must be reachable."""
+class RequiredExternalCA(Value, frozen=True):
+    """A root CA whose key is held by an external CA. At least one of `urls` must be reachable."""
 
-    which: str
-    """`current`, `next` or `desired`."""
+    role: str
+    """The root's role, as named in error messages: `current`, `next` or `desired`."""
     root: bytes
     urls: tuple[str, ...]
 
@@ -89,25 +89,25 @@ class RequiredCA(Value, frozen=True):
     def unreachable_error(self) -> InvalidSpec:
         return InvalidSpec(
             "there must be at least one valid, reachable external CA corresponding to the "
-            f"{self.which} CA certificate"
+            f"{self.role} CA certificate"
         )
 
 
 class RotationPlan(Value, frozen=True):
-    """The CA after a change of settings, and the external CAs that must approve it first."""
+    """The root CA that results from new CA settings, and the external CAs that must approve it."""
 
     root_ca: RootCA
-    required: tuple[RequiredCA, ...] = ()
+    required: tuple[RequiredExternalCA, ...] = ()
 
     @property
     def unsigned_rotation(self) -> RootRotation | None:
-        """The rotation whose new root the current external CA still has to cross-sign."""
+        """The planned root rotation, if an external CA has yet to cross-sign the new root."""
         rotation = self.root_ca.rotation
         return None if rotation is None or rotation.cross_signed else rotation
 
 
-class ApprovalNeeded(SimswarmError):
-    """A valid change of settings that external CAs must approve before it is committed."""
+class ExternalApprovalRequired(SimswarmError):
+    """Raised when a valid change of CA settings must first be approved by external CAs."""
 
     def __init__(self, plan: RotationPlan) -> None:
         super().__init__("external CAs have to be asked first")
@@ -115,36 +115,36 @@ class ApprovalNeeded(SimswarmError):
 
 
 def plan_rotation(
-    root_ca: RootCA, wanted: ClusterSpec, entropy: Entropy, now: Instant
+    root_ca: RootCA, spec: ClusterSpec, entropy: Entropy, now: Instant
 ) -> RotationPlan:
-    """Plan what an operator's new CA settings change: nothing, or a rotation to another root.
+    """Return the plan for new CA settings: keep the current root, or rotate to another root.
 
     Raises:
         InvalidSpec: the given root is not valid, or has neither a key nor an external CA.
     """
-    if wanted.signing_key and not wanted.signing_certificate:
+    if spec.signing_key and not spec.signing_certificate:
         raise InvalidSpec(
             "if a signing CA key is provided, the signing CA cert must also be provided"
         )
-    new = _check_given_root(wanted, now) if wanted.signing_certificate else None
-    required = _required_cas(root_ca, new, wanted)
-    forced = wanted.force_rotation
+    new = _validate_provided_root(spec, now) if spec.signing_certificate else None
+    required = _list_required_cas(root_ca, new, spec)
+    forced = spec.force_rotation
     if new is not None:
-        return RotationPlan(_rotate_to_given(root_ca, new, entropy, forced), required)
+        return RotationPlan(_rotate_to_provided_root(root_ca, new, entropy, forced), required)
     if forced != root_ca.last_forced:
         return RotationPlan(
-            _rotate_to(root_ca, create_root(entropy, now), entropy, forced), required
+            _start_rotation(root_ca, create_root(entropy, now), entropy, forced), required
         )
     return RotationPlan(root_ca, required)
 
 
-def _required_cas(
-    root_ca: RootCA, new: Authority | None, wanted: ClusterSpec
-) -> tuple[RequiredCA, ...]:
-    """Return the roots whose keys are held by external CAs.
+def _list_required_cas(
+    root_ca: RootCA, new: Authority | None, spec: ClusterSpec
+) -> tuple[RequiredExternalCA, ...]:
+    """Return the root CAs whose private keys are held by external CAs instead of the swarm.
 
     Raises:
-        InvalidSpec: no external CA is configured for one of them.
+        InvalidSpec: no external CA is configured for one of these root CAs.
     """
     roots = []
     key_is_given = new is not None and new.key and new.certificate == root_ca.certificate
@@ -154,11 +154,13 @@ def _required_cas(
     if new is not None:
         if not new.key:
             roots.append(("desired", new.certificate))
-    elif rotation is not None and not rotation.key and wanted.force_rotation == root_ca.last_forced:
+    elif rotation is not None and not rotation.key and spec.force_rotation == root_ca.last_forced:
         roots.append(("next", rotation.certificate))
     required = tuple(
-        RequiredCA(which, root, urls_for_root(root, root_ca.certificate, wanted.external_cas))
-        for which, root in roots
+        RequiredExternalCA(
+            role, root, list_urls_for_root(root, root_ca.certificate, spec.external_cas)
+        )
+        for role, root in roots
     )
     for ca in required:
         if not ca.urls:
@@ -166,48 +168,52 @@ def _required_cas(
     return required
 
 
-def _check_given_root(wanted: ClusterSpec, now: Instant) -> Authority:
+def _validate_provided_root(spec: ClusterSpec, now: Instant) -> Authority:
     """Validate the root that an operator provides, with or without its key."""
-    chain = normalized(wanted.signing_certificate)
+    chain = normalize_pem_chain(spec.signing_certificate)
     if chain.count(b"-----BEGIN") != 1:
         raise InvalidSpec("the desired CA certificate cannot contain multiple certificates")
-    if not is_root(chain):
+    if not is_root_certificate(chain):
         raise InvalidSpec("the desired CA certificate is not one that signs itself")
-    begin, end = validity_of(chain)
+    begin, end = get_validity_period(chain)
     if not begin <= now <= end:
         raise InvalidSpec("the desired CA certificate has expired or is not yet valid")
     if end < now + MIN_ROOT_LIFETIME:
         raise InvalidSpec("CA certificate expires too soon")
-    if not wanted.signing_key:
+    if not spec.signing_key:
         return Authority(chain, b"")
     try:
-        key = parse_key_pem(wanted.signing_key)
+        key = parse_key_pem(spec.signing_key)
     except ValueError as error:
         raise InvalidSpec(f"malformed private key: {error}") from None
-    if not is_for(chain, key):
+    if not matches_private_key(chain, key):
         raise InvalidSpec("certificate key mismatch")
     return Authority(chain, key)
 
 
-def _rotate_to_given(root_ca: RootCA, new: Authority, entropy: Entropy, forced: int) -> RootCA:
-    if new.certificate == root_ca.certificate:
+def _rotate_to_provided_root(
+    root_ca: RootCA, new_root: Authority, entropy: Entropy, forced: int
+) -> RootCA:
+    if new_root.certificate == root_ca.certificate:
         # no rotation: the swarm gets the key of its root, or hands it over to an external CA
-        return replace(root_ca, key=new.key, rotation=None, last_forced=forced)
-    if new.key and new.key == root_ca.key:
+        return replace(root_ca, key=new_root.key, rotation=None, last_forced=forced)
+    if new_root.key and new_root.key == root_ca.key:
         raise InvalidSpec("Cannot update to a cert with an identical key")
     rotation = root_ca.rotation
-    if rotation is not None and rotation.certificate == new.certificate:
-        return replace(root_ca, rotation=replace(rotation, key=new.key), last_forced=forced)
-    return _rotate_to(root_ca, new, entropy, forced)
+    if rotation is not None and rotation.certificate == new_root.certificate:
+        return replace(root_ca, rotation=replace(rotation, key=new_root.key), last_forced=forced)
+    return _start_rotation(root_ca, new_root, entropy, forced)
 
 
-def _rotate_to(root_ca: RootCA, new: Authority, entropy: Entropy, forced: int) -> RootCA:
-    if not root_ca.key and not new.key:
+def _start_rotation(root_ca: RootCA, new_root: Authority, entropy: Entropy, forced: int) -> RootCA:
+    if not root_ca.key and not new_root.key:
         raise InvalidSpec(TWO_EXTERNAL_TEXT)
     old = Authority(root_ca.certificate, root_ca.key)
-    crossed = cross_sign(old, new.certificate, entropy) if root_ca.key else b""
+    cross_signed = cross_sign(old, new_root.certificate, entropy) if root_ca.key else b""
     return replace(
-        root_ca, rotation=RootRotation(new.certificate, new.key, crossed), last_forced=forced
+        root_ca,
+        rotation=RootRotation(new_root.certificate, new_root.key, cross_signed),
+        last_forced=forced,
     )
 
 
@@ -215,52 +221,52 @@ def _rotate_to(root_ca: RootCA, new: Authority, entropy: Entropy, forced: int) -
 
 
 class CrossSigningFailed(SimswarmError):
-    """The external CA of the current root did not sign the new one."""
+    """The external CA of the current root failed to cross-sign the new root."""
 
     code = "internal"
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class ExternalApproval:
+class ExternalCAValidator:
     """Checks that the required external CAs are reachable, then has the new root cross-signed."""
 
     _plan: RotationPlan
     _client: ExternalCAClient
     _done: Callable[[RootCA | SimswarmError], None]
-    """Gets the CA as it may be committed, or the reason why it may not."""
+    """The callback that receives the approved root CA, or the error that prevents the change."""
     _reached: int = 0
-    """Number of the plan's required CAs that have answered."""
+    """The number of the plan's required CAs that have responded."""
 
     def start(self) -> None:
         """Send the next request, or finish if none is needed."""
         required = self._plan.required
         if self._reached < len(required):
             ca = required[self._reached]
-            self._client.request(ca.urls, b"", ca.root, self._on_answer)
+            self._client.request(ca.urls, b"", ca.root, self._on_response)
             return
         new = self._plan.unsigned_rotation
         if new is None:
             self._done(self._plan.root_ca)
             return
         current = required[0]
-        assert current.which == "current", "the swarm has no key for its current root"
-        request = root_request(Authority(new.certificate, new.key))
-        self._client.request(current.urls, request, current.root, self._on_answer)
+        assert current.role == "current", "the swarm has no key for its current root CA"
+        request = build_root_sign_request(Authority(new.certificate, new.key))
+        self._client.request(current.urls, request, current.root, self._on_response)
 
-    def _on_answer(self, answer: bytes | SimswarmError) -> None:
+    def _on_response(self, response: bytes | SimswarmError) -> None:
         """Continue after a reachability check, or finish with the cross-signed new root."""
         plan, checking = self._plan, self._reached < len(self._plan.required)
-        if isinstance(answer, NotLeader):
-            self._done(answer)
-        elif isinstance(answer, SimswarmError):
+        if isinstance(response, NotLeader):
+            self._done(response)
+        elif isinstance(response, SimswarmError):
             unreachable = plan.required[self._reached].unreachable_error if checking else None
             self._done(unreachable or CrossSigningFailed(NOT_CROSS_SIGNED_TEXT))
         elif checking:
             self._reached += 1
             self.start()
         else:
-            assert plan.root_ca.rotation is not None, "there is a new root"
-            rotation = replace(plan.root_ca.rotation, cross_signed=answer)
+            assert plan.root_ca.rotation is not None, "expected a root CA rotation in the plan"
+            rotation = replace(plan.root_ca.rotation, cross_signed=response)
             self._done(replace(plan.root_ca, rotation=rotation))
 
 
@@ -277,103 +283,114 @@ def request_renewals(node_ids: Sequence[str], tx: Tx) -> None:
 
 
 def finish_rotation(root_ca: RootCA, tx: Tx) -> None:
-    """Replace the old root by the new one, which has new join tokens."""
+    """Complete a root CA rotation by storing the new root CA and its new join tokens."""
     for cluster in tx.find(Cluster):
-        now = cluster.root_ca
-        rotation = None if now is None else now.rotation
+        current = cluster.root_ca
+        rotation = None if current is None else current.rotation
         # a newer rotation may have replaced this one
         if rotation is not None and rotation.certificate == root_ca.certificate:
-            assert now is not None
-            finished = replace(root_ca, last_forced=now.last_forced)
+            assert current is not None
+            finished = replace(root_ca, last_forced=current.last_forced)
             tx.update(replace(cluster, root_ca=finished))
 
 
 class RootRotator(ControlLoop):
-    """Moves all nodes to the new root; a control loop of the leader."""
+    """The leader's control loop that migrates all nodes to a new root CA."""
 
     owner = OWNER
 
     _running = False
 
     def start(self) -> None:
-        self._reconcile()
+        self._reconcile_rotation()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         if not self._running and any(type(change.object) is Cluster for change in changes):
-            self._reconcile()
+            self._reconcile_rotation()
 
     def on_timer(self, name: str) -> None:
         self._running = False
-        self._reconcile()
+        self._reconcile_rotation()
 
     def stop(self) -> None:
-        self._out.cancel_timer(self._key("poll"))
+        self._out.cancel_timer(self._make_timer_key("poll"))
 
-    def _reconcile(self) -> None:
+    def _reconcile_rotation(self) -> None:
         for cluster in self._store.find(Cluster):
             if cluster.root_ca is not None and cluster.root_ca.rotation is not None:
                 self._running = True
-                self._out.set_timer(self._key("poll"), PERIOD)
-                self._move(cluster.root_ca.rotation)
+                self._out.set_timer(self._make_timer_key("poll"), PERIOD)
+                self._advance_rotation(cluster.root_ca.rotation)
 
-    def _move(self, rotation: RootRotation) -> None:
-        wanted = key_id(rotation.certificate)
-        left = [node for node in self._store.find(Node) if not _has_moved(node, rotation, wanted)]
-        self._out.observe("ca.rotation", left=len(left))
-        if not left:
-            new = root_ca_of(Authority(rotation.certificate, rotation.key), self._entropy)
+    def _advance_rotation(self, rotation: RootRotation) -> None:
+        new_key_id = key_id(rotation.certificate)
+        remaining = [
+            node
+            for node in self._store.find(Node)
+            if not _has_node_adopted_new_root(node, rotation, new_key_id)
+        ]
+        self._out.observe("ca.rotation", left=len(remaining))
+        if not remaining:
+            new = build_root_ca(Authority(rotation.certificate, rotation.key), self._entropy)
             self._store.update(NamedWrite("ca.finish_rotation", partial(finish_rotation, new)))
             return
         outdated = [
             node.id
-            for node in left
+            for node in remaining
             if node.certificate is not None
             and node.certificate.state not in _RENEWING
-            and _issuer(node) != wanted
+            and _get_issuer_key(node) != new_key_id
         ]
         if outdated:
             renewals = partial(request_renewals, outdated[:BATCH])
             self._store.update(NamedWrite("ca.rotate", renewals))
 
 
-def _issuer(node: Node) -> bytes:
+def _get_issuer_key(node: Node) -> bytes:
     return b"" if node.description is None else node.description.tls.issuer_key
 
 
-def _has_moved(node: Node, rotation: RootRotation, wanted: bytes) -> bool:
-    """True if the node has a certificate of the new root and trusts those of other nodes."""
+def _has_node_adopted_new_root(node: Node, rotation: RootRotation, new_key_id: bytes) -> bool:
+    """Return True if the node's certificate was issued by the new root and the node trusts it."""
     if node.description is None:
         return False
-    return _issuer(node) == wanted and rotation.certificate in node.description.tls.trust
+    return (
+        _get_issuer_key(node) == new_key_id and rotation.certificate in node.description.tls.trust
+    )
 
 
 KEYS_OWNER = "keymanager"
 SUBSYSTEMS = (GOSSIP_KEYS, IPSEC_KEYS)
-KEYS_EACH = 3
+KEYS_PER_SUBSYSTEM = 3
 KEY_BYTES = 16
 KEY_ROTATION: Duration = 12 * HOUR
-FIRST_TIMES = 65_535
-"""The first Lamport time is random, up to this number."""
+MAX_INITIAL_LAMPORT_TIME = 65_535
+"""The upper bound of the random Lamport time from which the first network keys start."""
 
 
-def set_network_keys(fresh: Sequence[bytes], begin: int, first: bool, tx: Tx) -> None:
-    """Replace each subsystem's oldest key, and add missing ones.
+def set_network_keys(
+    new_keys: Sequence[bytes], initial_time: int, only_if_missing: bool, tx: Tx
+) -> None:
+    """Replace each subsystem's oldest network key, and add missing keys.
 
-    `begin`: the Lamport time to start from if there are no keys. `first`: do nothing if there are
-    keys already.
+    Args:
+        new_keys: Random key material, enough for all keys of all subsystems.
+        initial_time: The Lamport time to start from if there are no keys.
+        only_if_missing: If True, do nothing if the cluster already has keys.
+        tx: The transaction to write to.
     """
     for cluster in tx.find(Cluster):
         keys = cluster.network_keys
-        if keys and first:
+        if keys and only_if_missing:
             return
-        clock = max((key.lamport for key in keys), default=begin)
-        unused, kept = iter(fresh), []
+        clock = max((key.lamport for key in keys), default=initial_time)
+        unused, kept = iter(new_keys), []
         for subsystem in SUBSYSTEMS:
-            own = [key for key in keys if key.subsystem == subsystem][1:]
-            while len(own) < KEYS_EACH:
+            subsystem_keys = [key for key in keys if key.subsystem == subsystem][1:]
+            while len(subsystem_keys) < KEYS_PER_SUBSYSTEM:
                 clock += 1
-                own.append(NetworkKey(subsystem, next(unused), clock))
-            kept += own
+                subsystem_keys.append(NetworkKey(subsystem, next(unused), clock))
+            kept += subsystem_keys
         tx.update(replace(cluster, network_keys=tuple(kept)))
 
 
@@ -392,18 +409,26 @@ class KeyManager(ControlLoop):
 
     def start(self) -> None:
         if not all(cluster.network_keys for cluster in self._store.find(Cluster)):
-            self._rotate(first=True)
-        self._out.set_timer(self._key("rotate"), KEY_ROTATION // self._long_timer_speedup)
+            self._rotate_network_keys(first=True)
+        self._out.set_timer(
+            self._make_timer_key("rotate"), KEY_ROTATION // self._long_timer_speedup
+        )
 
     def on_timer(self, name: str) -> None:
-        self._rotate(first=False)
-        self._out.set_timer(self._key("rotate"), KEY_ROTATION // self._long_timer_speedup)
+        self._rotate_network_keys(first=False)
+        self._out.set_timer(
+            self._make_timer_key("rotate"), KEY_ROTATION // self._long_timer_speedup
+        )
 
     def stop(self) -> None:
-        self._out.cancel_timer(self._key("rotate"))
+        self._out.cancel_timer(self._make_timer_key("rotate"))
 
-    def _rotate(self, *, first: bool) -> None:
-        drawn = self._entropy
-        fresh = tuple(drawn.bytes(KEY_BYTES) for _ in range(KEYS_EACH * len(SUBSYSTEMS)))
-        change = partial(set_network_keys, fresh, drawn.integer(0, FIRST_TIMES), first)
+    def _rotate_network_keys(self, *, first: bool) -> None:
+        entropy = self._entropy
+        new_keys = tuple(
+            entropy.bytes(KEY_BYTES) for _ in range(KEYS_PER_SUBSYSTEM * len(SUBSYSTEMS))
+        )
+        change = partial(
+            set_network_keys, new_keys, entropy.integer(0, MAX_INITIAL_LAMPORT_TIME), first
+        )
         self._store.update(NamedWrite("keymanager.rotate", change))

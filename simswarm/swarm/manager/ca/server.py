@@ -3,7 +3,7 @@
     IssueCertificate ──from a member──> RENEW    for the role in the node object ───┐
                      ──join token─────> PENDING  new node, with the token's role ───┤ signed here or
                      ──neither────────> refused                                     v by external CA
-    GetCertificate ──────────────waits──────────────────────────> ISSUED or FAILED: answered
+    GetCertificate ──────────────waits──────────────────────────> ISSUED or FAILED: response
 
 Invariants:
     I1. A certificate names the role that the node object had when the request came, never a role
@@ -13,8 +13,8 @@ Invariants:
 
 Source: swarmkit ca/server.go (IssueNodeCertificate, issueRenewCertificate, NodeCertificateStatus,
 signNodeCert).
-Not here: the node's side (`node/enrolment.py`), root rotation (`rotation.py`), requests to external
-CAs (`external_ca.py`).
+The node's side is implemented in `node/enrolment.py`, root rotation in `rotation.py`, and requests
+to external CAs in `external_ca.py`.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ from simswarm.swarm.base.entropy import new_id
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unavailable
 from simswarm.swarm.base.time import HOUR, Duration, Instant
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.ca.bootstrap import authority_of
+from simswarm.swarm.manager.ca.bootstrap import get_signing_authority
 from simswarm.swarm.manager.ca.external_ca import (
     ExternalCAClient,
     ExternalSigner,
     SignedCertificate,
     SigningRequest,
-    signing_urls,
+    list_signing_urls,
 )
 from simswarm.swarm.manager.routing import Route, send_to_agent
-from simswarm.swarm.manager.work_queue import ControlLoop, Leadership, chunks
+from simswarm.swarm.manager.work_queue import ControlLoop, Leadership, split_into_chunks
 from simswarm.swarm.model.objects import (
     Cluster,
     Issuance,
@@ -49,7 +49,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.specs import NodeRole, NodeSpec
 from simswarm.swarm.pki.certificates import MANAGER, WORKER, Authority, Subject, issue, new_serial
-from simswarm.swarm.pki.verify import Untrusted, validity_of
+from simswarm.swarm.pki.verify import Untrusted, get_validity_period
 from simswarm.swarm.store import Change, Deleted, NamedWrite, Outcome, Store, Tx, Write
 from simswarm.swarm.wire import ca
 
@@ -57,32 +57,36 @@ KEEP_AFTER_EXPIRY: Duration = 7 * 24 * HOUR
 
 
 def revoke_node(tx: Tx, node: Node) -> None:
-    """List a node as revoked, and drop entries that expired long ago."""
+    """Add a node to the certificate blacklist, and prune entries that expired over a week ago."""
     for cluster in tx.find(Cluster):
         kept = tuple(
             (id, end)
             for id, end in cluster.blacklisted
             if end + KEEP_AFTER_EXPIRY > tx.now.wall and id != node.id
         )
-        tx.update(replace(cluster, blacklisted=(*kept, (node.id, _expiry(node, tx.now.wall)))))
+        tx.update(
+            replace(
+                cluster, blacklisted=(*kept, (node.id, _get_certificate_expiry(node, tx.now.wall)))
+            )
+        )
 
 
-def _expiry(node: Node, now: Instant) -> Instant:
-    """Return when the node's certificate expires. If it is unknown, assume the default lifetime."""
+def _get_certificate_expiry(node: Node, now: Instant) -> Instant:
+    """Return the expiry time of a node's certificate. If unknown, assume the default lifetime."""
     chain = b"" if node.certificate is None else node.certificate.chain
     try:
-        return validity_of(chain)[1]
+        return get_validity_period(chain)[1]
     except Untrusted:
         return now + 90 * 24 * HOUR
 
 
-def removed_text(node_id: str) -> str:
+def format_node_removed_error(node_id: str) -> str:
     """Return the error message for a removed node."""
     return f"node {node_id} was removed from swarm"
 
 
 class RevokedNodes:
-    """Refuses removed nodes although their certificates are still valid.
+    """The blacklist of removed nodes, which are refused even if their certificates are valid.
 
     The cluster object lists the ids of removed nodes. An id is deleted one week after the node's
     certificate has expired.
@@ -97,35 +101,35 @@ class RevokedNodes:
     def __init__(self, store: Store) -> None:
         self.ids: dict[str, None] = {}
         for cluster in store.find(Cluster):
-            self._take(cluster)
+            self._load_blacklist(cluster)
         store.watch(self)
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
             if type(change.object) is Cluster:
-                self._take(change.object)
+                self._load_blacklist(change.object)
 
-    def _take(self, cluster: Cluster) -> None:
+    def _load_blacklist(self, cluster: Cluster) -> None:
         self.ids = {id: None for id, _ in cluster.blacklisted}
 
 
 OWNER = "ca"
 TOKEN_NEEDED = "A valid join token is necessary to join this cluster"
 WAITING_LIMIT = 10_000
-"""Nodes that may wait for their certificates. Further ones are refused, and retry."""
+"""The maximum number of nodes waiting for a certificate. Further nodes are refused and retry."""
 ROLE_NAMES = {NodeRole.MANAGER: MANAGER, NodeRole.WORKER: WORKER}
 _TO_SIGN = (Issuance.PENDING, Issuance.RENEW)
 
 
-def admit_node(id: str, role: NodeRole, asked: ca.IssueCertificate, tx: Tx) -> None:
+def admit_node(id: str, role: NodeRole, message: ca.IssueCertificate, tx: Tx) -> None:
     """Create the node object of a joining node."""
     tx.create(
         Node(
             id,
-            NodeSpec(asked.name, role=role, availability=asked.availability),
-            description=NodeDescription(hostname=asked.name) if asked.name else None,
+            NodeSpec(message.name, role=role, availability=message.availability),
+            description=NodeDescription(hostname=message.name) if message.name else None,
             role=role,
-            certificate=NodeCertificate(Issuance.PENDING, role, asked.request),
+            certificate=NodeCertificate(Issuance.PENDING, role, message.request),
         )
     )
 
@@ -142,39 +146,41 @@ def renew_certificate(id: str, request: bytes, tx: Tx) -> None:
 def store_certificates(signed: Sequence[SignedCertificate], tx: Tx) -> None:
     """Store signed certificates, except where the node has sent another request meanwhile."""
     for node_id, request, certificate in signed:
-        if node := _still_asking(tx, node_id, request):
+        if node := _find_requesting_node(tx, node_id, request):
             tx.update(replace(node, certificate=certificate))
 
 
-def _issue(
+def _issue_certificates(
     authority: Authority,
     now: Instant,
     lifetime: Duration,
     requests: Sequence[tuple[SigningRequest, int]],
     tx: Tx,
 ) -> None:
-    """Sign requests with these serial numbers, and store the certificates.
+    """Issue and store a certificate for each (signing request, serial number) pair.
 
-    A node that changes while it waits is queued again, so a third of the requests are done already.
+    A node that changes while it waits is queued again, so requests that are no longer pending are
+    skipped.
     """
-    for (_, asked, subject), serial in requests:
-        if node := _still_asking(tx, subject.node_id, asked.request):
+    for (_, pending, subject), serial in requests:
+        if node := _find_requesting_node(tx, subject.node_id, pending.request):
             try:
-                chain = issue(authority, asked.request, subject, now, serial, lifetime=lifetime)
-                signed = NodeCertificate(Issuance.ISSUED, asked.role, chain=chain)
+                chain = issue(authority, pending.request, subject, now, serial, lifetime=lifetime)
+                signed = NodeCertificate(Issuance.ISSUED, pending.role, chain=chain)
             except InvalidSpec as error:
-                signed = NodeCertificate(Issuance.FAILED, asked.role, error=error.message)
+                signed = NodeCertificate(Issuance.FAILED, pending.role, error=error.message)
             tx.update(replace(node, certificate=signed))
 
 
-def _still_asking(tx: Tx, node_id: str, request: bytes) -> Node | None:
+def _find_requesting_node(tx: Tx, node_id: str, request: bytes) -> Node | None:
+    """Return the node if `request` is still its pending certificate request; otherwise None."""
     node = tx.get(Node, node_id)
-    asked = None if node is None else node.certificate
-    return node if asked is not None and asked.request == request else None
+    certificate = None if node is None else node.certificate
+    return node if certificate is not None and certificate.request == request else None
 
 
-class _RequestStored(NamedTuple):
-    """Answers a node once its request is committed, or could not be."""
+class _RequestWriteCallback(NamedTuple):
+    """A write callback that responds to a node when its request is committed or has failed."""
 
     authority: CertificateAuthority
     route: Route
@@ -196,7 +202,7 @@ class CertificateAuthority(ControlLoop):
         self._revoked = revoked
         self._waiting: dict[str, list[Route]] = {}
         """By node id: the routes by which to send the certificate that the node waits for."""
-        retry = self._key("retry")
+        retry = self._make_timer_key("retry")
         self._external = ExternalSigner(
             self._out, external_cas, retry, self._store, self._store_certificates
         )
@@ -205,7 +211,7 @@ class CertificateAuthority(ControlLoop):
 
     def start(self) -> None:
         """Sign requests that earlier leaders left unsigned."""
-        self._sign(self._store.find(Node))
+        self._sign_pending_requests(self._store.find(Node))
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         to_sign = []
@@ -214,150 +220,153 @@ class CertificateAuthority(ControlLoop):
             if type(node) is not Node or node.certificate is None:
                 continue
             if type(change) is Deleted:
-                self._answer_waiting(node.id, None)
+                self._respond_to_waiting_node(node.id, None)
             elif node.certificate.state in _TO_SIGN:
                 to_sign.append(node)
             elif node.id in self._waiting:
-                self._answer_waiting(node.id, node.certificate)
+                self._respond_to_waiting_node(node.id, node.certificate)
         if to_sign:
-            self._sign(to_sign)
+            self._sign_pending_requests(to_sign)
 
     def on_timer(self, name: str) -> None:
-        """Retry after no external CA could be reached."""
+        """Retry the signing requests that failed because no external CA was reachable."""
         self._external.on_timer()
-        self._sign(self._store.find(Node))
+        self._sign_pending_requests(self._store.find(Node))
 
     def stop(self) -> None:
-        """Refuse everyone who waits, because leadership is lost. They retry at the next leader."""
+        """Refuse all waiting nodes after losing leadership. They retry with the next leader."""
         self._external.stop()
         waiting, self._waiting = self._waiting, {}
         for routes in waiting.values():
             for route in routes:
-                self._refuse(route, Unavailable("the manager no longer leads"))
+                self._refuse_request(route, Unavailable("the manager no longer leads"))
 
     # ── requests of nodes ────────────────────────────────────────────────────────────────────
 
     def receive(self, route: Route, identity: Identity, message: ca.ToCA) -> None:
-        """Serve a request from a node, or from a machine that wants to join."""
-        root_ca = self._root_ca()
+        """Handle a certificate request or status query from a member node or a joining node."""
+        root_ca = self._get_root_ca()
         if root_ca is None:
-            self._refuse(route, Unavailable("the certificate authority is not started"))
+            self._refuse_request(route, Unavailable("the certificate authority is not started"))
             return
         match message:
             case ca.GetRoot():
                 # during a rotation still the old root: its digest is part of the join tokens
-                self._send(route, ca.RootCertificate(root_ca.certificate))
+                self._send_response(route, ca.RootCertificate(root_ca.certificate))
             case ca.IssueCertificate():
-                self._on_request(route, identity, message, root_ca)
+                self._on_certificate_request(route, identity, message, root_ca)
             case ca.GetCertificate(node_id):
                 self._on_status_request(route, node_id)
 
-    def _on_request(
-        self, route: Route, identity: Identity, asked: ca.IssueCertificate, root_ca: RootCA
+    def _on_certificate_request(
+        self, route: Route, identity: Identity, message: ca.IssueCertificate, root_ca: RootCA
     ) -> None:
-        if not asked.request:
-            self._refuse(route, InvalidSpec("invalid argument"))
+        if not message.request:
+            self._refuse_request(route, InvalidSpec("invalid argument"))
             return
-        if self._is_member(identity):
+        if self._is_swarm_member(identity):
             node_id = identity.node_id
-            renew = partial(renew_certificate, node_id, asked.request)
+            renew = partial(renew_certificate, node_id, message.request)
             write = NamedWrite("ca.renew_certificate", renew)
         else:
-            role = role_by_token(asked.token, root_ca)
+            role = get_role_for_token(message.token, root_ca)
             if role is None:
                 self._out.observe("ca.refused", source=route.origin, message=TOKEN_NEEDED)
-                self._refuse(route, InvalidSpec(TOKEN_NEEDED))
+                self._refuse_request(route, InvalidSpec(TOKEN_NEEDED))
                 return
             node_id = new_id(self._entropy)
-            write = NamedWrite("ca.admit_node", partial(admit_node, node_id, role, asked))
-        self._store.update(write, _RequestStored(self, route, node_id))
+            write = NamedWrite("ca.admit_node", partial(admit_node, node_id, role, message))
+        self._store.update(write, _RequestWriteCallback(self, route, node_id))
 
-    def _is_member(self, identity: Identity) -> bool:
-        """True for the certificate of a node of this swarm that was not removed."""
+    def _is_swarm_member(self, identity: Identity) -> bool:
+        """Return True if the identity belongs to a node of this swarm that has not been removed."""
         if not identity.node_id or identity.node_id in self._revoked.ids:
             return False
         return any(cluster.id == identity.cluster_id for cluster in self._store.find(Cluster))
 
     def on_request_stored(self, route: Route, node_id: str, error: SimswarmError | None) -> None:
         if error is None:
-            self._send(route, ca.CertificateRequested(node_id))
+            self._send_response(route, ca.CertificateRequested(node_id))
         else:
-            self._refuse(route, error)
+            self._refuse_request(route, error)
 
     def _on_status_request(self, route: Route, node_id: str) -> None:
         node = self._store.get(Node, node_id)
         certificate = None if node is None else node.certificate
         if certificate is None:
-            self._refuse(route, NotFound(f"node {node_id} not found"))
+            self._refuse_request(route, NotFound(f"node {node_id} not found"))
         elif certificate.state in (Issuance.ISSUED, Issuance.FAILED, Issuance.ROTATE):
             self._send_certificate(route, node_id, certificate)
         elif len(self._waiting) >= WAITING_LIMIT:
-            self._refuse(route, Unavailable("too many nodes wait for their certificates"))
+            self._refuse_request(route, Unavailable("too many nodes wait for their certificates"))
         else:
             waiting = self._waiting.setdefault(node_id, [])
             if route not in waiting:
                 waiting.append(route)
 
-    def _answer_waiting(self, node_id: str, certificate: NodeCertificate | None) -> None:
+    def _respond_to_waiting_node(self, node_id: str, certificate: NodeCertificate | None) -> None:
         for route in self._waiting.pop(node_id, ()):
             if certificate is None:
-                self._refuse(route, NotFound(f"node {node_id} not found"))
+                self._refuse_request(route, NotFound(f"node {node_id} not found"))
             else:
                 self._send_certificate(route, node_id, certificate)
 
     def _send_certificate(self, route: Route, node_id: str, certificate: NodeCertificate) -> None:
-        root_ca = self._root_ca()
-        assert root_ca is not None, "a root signed this certificate"
+        root_ca = self._get_root_ca()
+        assert root_ca is not None, "sending a node certificate requires a root CA"
         if certificate.chain:
             issued = ca.CertificateIssued(node_id, certificate.chain, root_ca.trust)
-            self._send(route, issued)
+            self._send_response(route, issued)
         else:
-            self._refuse(route, InvalidSpec(certificate.error))
+            self._refuse_request(route, InvalidSpec(certificate.error))
 
     # ── signing ──────────────────────────────────────────────────────────────────────────────
 
-    def _sign(self, nodes: Sequence[Node]) -> None:
-        """Sign requests here, or pass them to external CAs if those are configured or alone have
-        the key."""
-        asking = [
+    def _sign_pending_requests(self, nodes: Sequence[Node]) -> None:
+        """Sign pending requests locally, or via external CAs if the cluster uses them."""
+        pending = [
             (node, certificate)
             for node in nodes
             if (certificate := node.certificate) is not None and certificate.state in _TO_SIGN
         ]
-        if not asking:
+        if not pending:
             return
         (cluster,) = self._store.find(Cluster)
-        asked: list[SigningRequest] = [
+        requests: list[SigningRequest] = [
             (node, certificate, Subject(node.id, ROLE_NAMES[certificate.role], cluster.id))
-            for node, certificate in asking
+            for node, certificate in pending
         ]
-        assert cluster.root_ca is not None, "nodes are admitted only if there is a root"
-        authority = authority_of(cluster.root_ca)
-        if not authority.key or signing_urls(cluster, cluster.root_ca):
-            self._external.sign(asked)
+        assert cluster.root_ca is not None, "signing a node certificate requires a root CA"
+        authority = get_signing_authority(cluster.root_ca)
+        if not authority.key or list_signing_urls(cluster, cluster.root_ca):
+            self._external.sign(requests)
             return
-        sign = partial(_issue, authority, self._out.now.wall, cluster.spec.certificate_lifetime)
-        for run in chunks([(one, new_serial(self._entropy)) for one in asked]):
-            self._store.update(NamedWrite("ca.issue", partial(sign, run)))
+        sign = partial(
+            _issue_certificates, authority, self._out.now.wall, cluster.spec.certificate_lifetime
+        )
+        for chunk in split_into_chunks(
+            [(request, new_serial(self._entropy)) for request in requests]
+        ):
+            self._store.update(NamedWrite("ca.issue", partial(sign, chunk)))
 
     def _store_certificates(self, signed: Sequence[SignedCertificate]) -> None:
         self._store.update(NamedWrite("ca.issue", partial(store_certificates, signed)))
 
-    # ── answers ──────────────────────────────────────────────────────────────────────────────
+    # ── responses ────────────────────────────────────────────────────────────────────────────
 
-    def _root_ca(self) -> RootCA | None:
+    def _get_root_ca(self) -> RootCA | None:
         for cluster in self._store.find(Cluster):
             return cluster.root_ca
         return None
 
-    def _send(self, route: Route, message: Value) -> None:
+    def _send_response(self, route: Route, message: Value) -> None:
         send_to_agent(self._out, route, message, Channel.CONTROL)
 
-    def _refuse(self, route: Route, error: SimswarmError) -> None:
-        self._send(route, ca.CertificateRefused(error.code, error.message))
+    def _refuse_request(self, route: Route, error: SimswarmError) -> None:
+        self._send_response(route, ca.CertificateRefused(error.code, error.message))
 
 
-def role_by_token(token: str, root_ca: RootCA) -> NodeRole | None:
+def get_role_for_token(token: str, root_ca: RootCA) -> NodeRole | None:
     """Return the role that a join token grants, or None. Compares in constant time."""
     presented = token.encode()
     if compare_digest(presented, root_ca.manager_token.encode()):

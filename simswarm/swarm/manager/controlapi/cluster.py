@@ -6,8 +6,8 @@ impossible at the moment are refused.
 
 Source: swarmkit manager/controlapi/cluster.go (UpdateCluster, validateClusterSpec), node.go
 (UpdateNode, RemoveNode, orphanNodeTasks).
-Not here: rotating the root CA (`manager/ca/rotation.py`), applying an unlock key to the managers'
-disks (`raftmember/keys.py`).
+Root CA rotation is implemented in `manager/ca/rotation.py`. `raftmember/keys.py` applies the unlock
+key to the managers' disks.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from typing import Protocol
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.ca.rotation import ApprovalNeeded, RotationPlan, plan_rotation
+from simswarm.swarm.manager.ca.rotation import ExternalApprovalRequired, RotationPlan, plan_rotation
 from simswarm.swarm.manager.ca.server import revoke_node
-from simswarm.swarm.manager.controlapi.listing import at_version, get_existing
+from simswarm.swarm.manager.controlapi.listing import get_existing_object, with_client_version
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.objects import (
     Cluster,
@@ -32,8 +32,8 @@ from simswarm.swarm.model.objects import (
     TaskStatus,
 )
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
-from simswarm.swarm.pki.certificates import LEAST_NODE_LIFETIME, digest_of
-from simswarm.swarm.pki.datakeys import human_key
+from simswarm.swarm.pki.certificates import MIN_NODE_LIFETIME, compute_root_digest
+from simswarm.swarm.pki.datakeys import format_unlock_key
 from simswarm.swarm.pki.encryption import KEY_BYTES
 from simswarm.swarm.pki.tokens import new_token
 from simswarm.swarm.store import Tx, View, by_node
@@ -48,18 +48,18 @@ def update_cluster(
 ) -> control.ClusterResult:
     """Replace the cluster's spec, and rotate tokens and keys if asked to.
 
-    `approved`: the CA that external CAs have approved; valid for the version that the request
-    names.
+    `approved` is the root CA that external CAs have approved, if any. It is valid only for the
+    cluster version in the request.
 
     Raises:
         NotFound, SequenceConflict: there is no such cluster, or it was changed meanwhile.
         InvalidSpec: the given root is not valid.
-        ApprovalNeeded: external CAs have to be asked first.
+        ExternalApprovalRequired: external CAs have to be asked first.
     """
-    cluster = get_existing(tx, Cluster, request.id)
+    cluster = get_existing_object(tx, Cluster, request.id)
     # don't store the given root: the next update of other settings must not ask for it again
     spec = replace(request.spec, signing_certificate=b"", signing_key=b"")
-    changed = replace(at_version(cluster, request.version), spec=spec)
+    changed = replace(with_client_version(cluster, request.version), spec=spec)
     plan = None
     if cluster.root_ca is not None:
         if approved is not None:
@@ -68,18 +68,18 @@ def update_cluster(
             plan = plan_rotation(cluster.root_ca, request.spec, entropy, tx.now.wall)
         root_ca = _rotate_tokens(plan.root_ca, request.rotate, entropy)
         changed = replace(changed, root_ca=root_ca)
-    has, wants = bool(changed.unlock_key), spec.autolock
-    if has != wants or (wants and control.Rotate.UNLOCK_KEY in request.rotate):
-        key = entropy.bytes(KEY_BYTES) if wants else b""
+    is_locked, should_lock = bool(changed.unlock_key), spec.autolock
+    if is_locked != should_lock or (should_lock and control.Rotate.UNLOCK_KEY in request.rotate):
+        key = entropy.bytes(KEY_BYTES) if should_lock else b""
         changed = replace(changed, unlock_key=key, unlock_version=tx.version)
     stored = tx.update(changed)
     if plan is not None and plan.required:
-        raise ApprovalNeeded(plan)
-    return control.ClusterResult(shown_cluster(stored))
+        raise ExternalApprovalRequired(plan)
+    return control.ClusterResult(redact_cluster(stored))
 
 
 def _rotate_tokens(root_ca: RootCA, rotate: Sequence[control.Rotate], entropy: Entropy) -> RootCA:
-    digest = digest_of(root_ca.certificate)
+    digest = compute_root_digest(root_ca.certificate)
     if control.Rotate.WORKER_TOKEN in rotate:
         root_ca = replace(root_ca, worker_token=new_token(digest, entropy).text)
     if control.Rotate.MANAGER_TOKEN in rotate:
@@ -88,7 +88,7 @@ def _rotate_tokens(root_ca: RootCA, rotate: Sequence[control.Rotate], entropy: E
 
 
 def validate_cluster(spec: ClusterSpec) -> None:
-    """Check the settings by themselves.
+    """Validate a cluster spec without consulting the store.
 
     Raises:
         InvalidSpec: with the message for the user.
@@ -97,7 +97,7 @@ def validate_cluster(spec: ClusterSpec) -> None:
         raise InvalidSpec("heartbeat time period cannot be a negative duration")
     if spec.name != CLUSTER_NAME:
         raise InvalidSpec("modification of cluster name is not allowed")
-    if spec.certificate_lifetime < LEAST_NODE_LIFETIME:
+    if spec.certificate_lifetime < MIN_NODE_LIFETIME:
         raise InvalidSpec("minimum certificate expiry time is: 1h0m0s")
 
 
@@ -108,7 +108,7 @@ def get_cluster(view: View) -> control.ClusterResult:
         NotFound: no leader has created it yet.
     """
     for cluster in view.find(Cluster):
-        return control.ClusterResult(shown_cluster(cluster))
+        return control.ClusterResult(redact_cluster(cluster))
     raise NotFound(f"cluster {CLUSTER_NAME} not found")
 
 
@@ -116,11 +116,11 @@ def get_unlock_key(view: View) -> control.UnlockKey:
     """Return the key that unlocks managers; empty if autolock is off."""
     for cluster in view.find(Cluster):
         if cluster.unlock_key:
-            return control.UnlockKey(human_key(cluster.unlock_key))
+            return control.UnlockKey(format_unlock_key(cluster.unlock_key))
     return control.UnlockKey("")
 
 
-def shown_cluster(cluster: Cluster) -> Cluster:
+def redact_cluster(cluster: Cluster) -> Cluster:
     """Return the cluster object without its keys. Source: swarmkit redactClusters."""
     root_ca = cluster.root_ca
     if root_ca is not None:
@@ -140,11 +140,11 @@ ORPHANED_TEXT = "Task belonged to a node that has been deleted"
 class RaftMembers(Protocol):
     """The members of the Raft group, as the leader sees them."""
 
-    def member_of(self, node: Node) -> Member | None:
-        """Return the node's member; None for workers."""
+    def find_raft_member(self, node: Node) -> Member | None:
+        """Return the node's Raft member, or None if the node is not in the Raft group."""
 
     def can_remove(self, member: Member) -> bool:
-        """True if a majority remains without this member."""
+        """Return True if the Raft group keeps its quorum without this member."""
 
 
 def update_node(request: control.UpdateNode, members: RaftMembers, tx: Tx) -> control.NodeResult:
@@ -152,20 +152,20 @@ def update_node(request: control.UpdateNode, members: RaftMembers, tx: Tx) -> co
 
     Raises:
         NotFound, SequenceConflict: the node is gone, or was changed meanwhile.
-        FailedPrecondition: it can't be demoted.
+        FailedPrecondition: the node is the last manager, or demoting it would lose the quorum.
     """
-    node = get_existing(tx, Node, request.id)
+    node = get_existing_object(tx, Node, request.id)
     if node.spec.role is NodeRole.MANAGER and request.spec.role is NodeRole.WORKER:
         managers = [other for other in tx.find(Node) if other.spec.role is NodeRole.MANAGER]
         if len(managers) == 1:
             raise FailedPrecondition(LAST_MANAGER_TEXT)
-        member = members.member_of(node)
+        member = members.find_raft_member(node)
         if member is None:
             raise NotFound(NO_MEMBER_TEXT)
         if not members.can_remove(member):
             raise FailedPrecondition(QUORUM_TEXT)
     return control.NodeResult(
-        tx.update(replace(at_version(node, request.version), spec=request.spec))
+        tx.update(replace(with_client_version(node, request.version), spec=request.spec))
     )
 
 
@@ -173,11 +173,11 @@ def remove_node(request: control.RemoveNode, members: RaftMembers, tx: Tx) -> co
     """Remove a node and orphan its tasks.
 
     Raises:
-        NotFound: it doesn't exist.
-        FailedPrecondition: it is a manager, or not down.
+        NotFound: the node doesn't exist.
+        FailedPrecondition: the node is a manager, or is ready and the removal is not forced.
     """
-    node = get_existing(tx, Node, request.id)
-    if node.spec.role is NodeRole.MANAGER and members.member_of(node) is not None:
+    node = get_existing_object(tx, Node, request.id)
+    if node.spec.role is NodeRole.MANAGER and members.find_raft_member(node) is not None:
         raise FailedPrecondition(
             f"node {node.id} is a cluster manager and is a member of the raft cluster. "
             "It must be demoted to worker before removal"

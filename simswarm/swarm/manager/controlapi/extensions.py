@@ -1,5 +1,4 @@
-"""Manages extensions, which declare kinds of objects for other software, and resources of these
-kinds.
+"""Control API handlers for custom resources and the extensions that define their types.
 
 Invariants:
     I1. A resource's kind is declared by an extension and never changes. An extension can't be
@@ -16,7 +15,11 @@ from functools import partial
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import InUse, InvalidSpec, NameConflict, NotFound, SequenceConflict
 from simswarm.swarm.base.values import label, replace
-from simswarm.swarm.manager.controlapi.listing import Operation, at_version, get_existing
+from simswarm.swarm.manager.controlapi.listing import (
+    Operation,
+    get_existing_object,
+    with_client_version,
+)
 from simswarm.swarm.model.objects import Extension, Resource
 from simswarm.swarm.model.specs import ExtensionSpec, ResourceSpec
 from simswarm.swarm.store import Tx, View, by_kind, by_name
@@ -26,17 +29,17 @@ from simswarm.swarm.wire import control
 NO_EXTENSION_ID, NO_RESOURCE_ID = "extension ID must be provided", "resource ID must be present"
 
 
-class KindInUse(InUse):
-    """There are resources of this kind."""
+class ExtensionInUse(InUse):
+    """An extension can't be removed because resources of its kind still exist."""
 
     code = "unknown"
 
 
 def create_extension(spec: ExtensionSpec, id: str, tx: Tx) -> control.ExtensionResult:
-    """Declare a kind.
+    """Create an extension, which declares a custom kind of resource.
 
     Raises:
-        NameConflict: there is one of this name, perhaps one of Swarm's own.
+        NameConflict: an extension or a built-in object kind already has this name.
     """
     if tx.find(Extension, by_name(spec.name)) or spec.name in [kind.lower() for kind in KINDS]:
         raise NameConflict(f"extension {spec.name} already exists")
@@ -44,16 +47,16 @@ def create_extension(spec: ExtensionSpec, id: str, tx: Tx) -> control.ExtensionR
 
 
 def remove_extension(id: str, tx: Tx) -> control.Removed:
-    """Delete a kind.
+    """Delete an extension.
 
     Raises:
-        NotFound, KindInUse: it doesn't exist, or there are resources of it.
+        NotFound, ExtensionInUse: the extension doesn't exist, or resources of its kind still exist.
     """
-    known = tx.get(Extension, id)
-    if known is None:
+    extension = tx.get(Extension, id)
+    if extension is None:
         raise NotFound(f"could not find extension {id}")
-    if tx.find(Resource, by_kind(known.spec.name)):
-        raise KindInUse(
+    if tx.find(Resource, by_kind(extension.spec.name)):
+        raise ExtensionInUse(
             "cannot delete extension because objects of this type exist in the data store"
         )
     tx.delete(Extension, id)
@@ -61,7 +64,7 @@ def remove_extension(id: str, tx: Tx) -> control.Removed:
 
 
 def create_resource(spec: ResourceSpec, id: str, tx: Tx) -> control.ResourceResult:
-    """Add a resource.
+    """Create a custom resource of a type that an extension has registered.
 
     Raises:
         InvalidSpec: its kind is unknown.
@@ -78,18 +81,18 @@ def update_resource(request: control.UpdateResource, tx: Tx) -> control.Resource
     """Replace a resource's labels and payload.
 
     Raises:
-        NotFound: it doesn't exist.
-        InvalidSpec: another name or kind, or an outdated version.
+        NotFound: the resource doesn't exist.
+        InvalidSpec: the request changes the name or kind, or its version is outdated.
     """
-    known, new = get_existing(tx, Resource, request.id), request.spec
-    if new.name != known.spec.name:
+    current, new = get_existing_object(tx, Resource, request.id), request.spec
+    if new.name != current.spec.name:
         raise InvalidSpec("cannot change resource name")
-    if new.kind != known.spec.kind:  # Swarm's request can't contain one
+    if new.kind != current.spec.kind:  # Swarm's own update request has no kind field
         raise InvalidSpec("cannot change resource kind")
-    spec = replace(new, payload=new.payload or known.spec.payload)
+    spec = replace(new, payload=new.payload or current.spec.payload)
     try:
         return control.ResourceResult(
-            tx.update(replace(at_version(known, request.version), spec=spec))
+            tx.update(replace(with_client_version(current, request.version), spec=spec))
         )
     except SequenceConflict as error:
         raise InvalidSpec(error.message) from None
@@ -99,76 +102,80 @@ def remove_resource(id: str, tx: Tx) -> control.Removed:
     """Delete a resource.
 
     Raises:
-        NotFound: it doesn't exist.
+        NotFound: the resource doesn't exist.
     """
-    tx.delete(Resource, get_existing(tx, Resource, id).id)
+    tx.delete(Resource, get_existing_object(tx, Resource, id).id)
     return control.Removed(id)
 
 
-def extension_operation(request: control.ExtensionWrite, entropy: Entropy) -> Operation:
-    """Validate a request, and return the operation that carries it out.
+def build_extension_operation(request: control.ExtensionWrite, entropy: Entropy) -> Operation:
+    """Validate a write request for an extension or custom resource, and return its operation.
 
     Raises:
-        InvalidSpec: something is missing.
+        InvalidSpec: a required field is missing.
     """
     match request:
         case control.CreateExtension(spec):
-            _require(spec.name, "extension name must be provided")
+            _require_non_empty(spec.name, "extension name must be provided")
             return partial(create_extension, spec, new_id(entropy))
         case control.RemoveExtension(id):
-            return partial(remove_extension, _require(id, NO_EXTENSION_ID))
+            return partial(remove_extension, _require_non_empty(id, NO_EXTENSION_ID))
         case control.CreateResource(spec):
-            _require(spec.name, "Resource must have a name")
-            _require(spec.kind, "Resource must belong to an Extension")
+            _require_non_empty(spec.name, "Resource must have a name")
+            _require_non_empty(spec.kind, "Resource must belong to an Extension")
             return partial(create_resource, spec, new_id(entropy))
         case control.UpdateResource(id, version):
-            _require(id if version else "", "must include ID and version")
+            _require_non_empty(id if version else "", "must include ID and version")
             return partial(update_resource, request)
         case control.RemoveResource(id):
-            return partial(remove_resource, _require(id, NO_RESOURCE_ID))
+            return partial(remove_resource, _require_non_empty(id, NO_RESOURCE_ID))
 
 
 def read_extension(
     view: View, request: control.ExtensionRead
 ) -> control.ExtensionResult | control.ResourceResult | control.ResourceList:
-    """Return the requested extension or resources.
+    """Handle a read request for an extension or for custom resources, and return the result.
 
     Raises:
-        InvalidSpec: no id.
-        NotFound: no object has it.
+        InvalidSpec: the request has no id.
+        NotFound: no object has the requested id.
     """
     match request:
         case control.GetExtension(id):
             return control.ExtensionResult(
-                get_existing(view, Extension, _require(id, NO_EXTENSION_ID))
+                get_existing_object(view, Extension, _require_non_empty(id, NO_EXTENSION_ID))
             )
         case control.GetResource(id):
             return control.ResourceResult(
-                get_existing(view, Resource, _require(id, NO_RESOURCE_ID))
+                get_existing_object(view, Resource, _require_non_empty(id, NO_RESOURCE_ID))
             )
         case control.ListResources():
             return control.ResourceList(
-                tuple(resource for resource in view.find(Resource) if _matches(resource, request))
+                tuple(
+                    resource
+                    for resource in view.find(Resource)
+                    if _matches_filters(resource, request)
+                )
             )
 
 
-def _matches(resource: Resource, wanted: control.ListResources) -> bool:
+def _matches_filters(resource: Resource, request: control.ListResources) -> bool:
     spec, name = resource.spec, resource.spec.name.lower()
-    if wanted.names or wanted.name_prefixes or wanted.prefixes:
-        named = (
-            name in [name.lower() for name in wanted.names]
-            or name.startswith(tuple(name_prefix.lower() for name_prefix in wanted.name_prefixes))
-            or resource.id.startswith(wanted.prefixes)
+    if request.names or request.name_prefixes or request.prefixes:
+        matches_name_or_id = (
+            name in [name.lower() for name in request.names]
+            or name.startswith(tuple(name_prefix.lower() for name_prefix in request.name_prefixes))
+            or resource.id.startswith(request.prefixes)
         )
-        if not named:
+        if not matches_name_or_id:
             return False
-    if wanted.kind and spec.kind != wanted.kind:
+    if request.kind and spec.kind != request.kind:
         return False
-    found = [(label(spec.labels, key), value) for key, value in wanted.labels]
-    return all(actual is not None and value in ("", actual) for actual, value in found)
+    label_values = [(label(spec.labels, key), value) for key, value in request.labels]
+    return all(actual is not None and value in ("", actual) for actual, value in label_values)
 
 
-def _require(text: str, error: str) -> str:
+def _require_non_empty(text: str, error: str) -> str:
     if not text:
         raise InvalidSpec(error)
     return text

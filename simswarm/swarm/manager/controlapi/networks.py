@@ -1,8 +1,8 @@
 """Creates and removes networks, and checks the networks of services.
 
 Source: swarmkit manager/controlapi/network.go, service.go (validateNetworks).
-Not here: subnets and addresses, which are allocated later (`manager/allocator`); names and id
-prefixes as resolved by docker (`docker/client/`).
+Subnets and addresses are allocated later, in `manager/allocator`. Names and id prefixes are
+resolved by the Docker client, in `docker/client/`.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from simswarm.swarm.base.errors import (
     Unsupported,
 )
 from simswarm.swarm.base.values import label
-from simswarm.swarm.manager.controlapi.listing import get_existing
+from simswarm.swarm.manager.controlapi.listing import get_existing_object
 from simswarm.swarm.manager.controlapi.validation import validate_name
 from simswarm.swarm.model.networks import (
     NODE_LOCAL_DRIVERS,
     OVERLAY,
     PREDEFINED_LABEL,
-    AddressPlan,
     Driver,
+    IpamConfig,
     NetworkSpec,
     Subnet,
     parse_subnet,
@@ -38,8 +38,8 @@ from simswarm.swarm.wire.control import NetworkResult, Removed
 DEFAULT_IPAM = "default"
 
 
-class PlainNameConflict(NameConflict):
-    """The store's own error, which swarmkit passes on without a code."""
+class NameConflictWithoutStatusCode(NameConflict):
+    """The store's name conflict error, which swarmkit returns without a gRPC status code."""
 
     code = "unknown"
 
@@ -50,11 +50,11 @@ def create_network(spec: NetworkSpec, id: str, tx: Tx) -> NetworkResult:
     Raises:
         ObjectExists, NameConflict: there is an ingress network already, or the name is taken.
     """
-    ingress = ingress_network(tx) if spec.ingress else None
+    ingress = find_ingress_network(tx) if spec.ingress else None
     if ingress is not None:
         raise ObjectExists(f"ingress network ({ingress.id}) is already present")
     if tx.find(Network, by_name(spec.name)):
-        raise PlainNameConflict("name conflicts with an existing object")
+        raise NameConflictWithoutStatusCode("name conflicts with an existing object")
     return NetworkResult(tx.create(Network(id, spec)))
 
 
@@ -62,10 +62,10 @@ def remove_network(id: str, tx: Tx) -> Removed:
     """Delete an unused network.
 
     Raises:
-        NotFound: it doesn't exist.
-        FailedPrecondition: it is predefined, or in use.
+        NotFound: the network doesn't exist.
+        FailedPrecondition: the network is predefined or in use.
     """
-    network = get_existing(tx, Network, id)
+    network = get_existing_object(tx, Network, id)
     if label(network.spec.labels, PREDEFINED_LABEL) == "true":
         raise FailedPrecondition(
             f"network {id} ({network.spec.name}) is a swarm predefined network "
@@ -74,13 +74,13 @@ def remove_network(id: str, tx: Tx) -> Removed:
     if network.spec.ingress:
         _check_ingress_unused(tx)
     else:
-        _check_unused(tx, id)
+        _check_network_unused(tx, id)
     tx.delete(Network, id)
     return Removed(id)
 
 
-def ingress_network(view: View) -> Network | None:
-    """Return the ingress network. None: it was removed."""
+def find_ingress_network(view: View) -> Network | None:
+    """Return the ingress network, or None if it was removed."""
     return next((network for network in view.find(Network) if network.spec.ingress), None)
 
 
@@ -88,17 +88,17 @@ def check_networks_exist(view: View, spec: ServiceSpec) -> None:
     """Check that all networks of a service exist.
 
     Raises:
-        NotFound: one doesn't.
+        NotFound: a network doesn't exist.
     """
     for network in spec.task.networks:
-        get_existing(view, Network, network.target)
+        get_existing_object(view, Network, network.target)
 
 
 def check_ingress_not_requested(view: View, spec: ServiceSpec) -> None:
     """Check that a service doesn't name the ingress network. It is attached by publishing ports.
 
     Raises:
-        InvalidSpec: it does.
+        InvalidSpec: the spec explicitly attaches the service to the ingress network.
     """
     for attachment in spec.task.networks:
         network = view.get(Network, attachment.target)
@@ -113,9 +113,9 @@ def check_ingress_exists(view: View, spec: ServiceSpec) -> None:
     """Check that there is an ingress network if a service needs it for its published ports.
 
     Raises:
-        FailedPrecondition: there is none.
+        FailedPrecondition: the service needs the ingress network, but it doesn't exist.
     """
-    if needs_ingress(spec.endpoint) and ingress_network(view) is None:
+    if needs_ingress(spec.endpoint) and find_ingress_network(view) is None:
         raise FailedPrecondition("service needs ingress network, but no ingress network is present")
 
 
@@ -127,7 +127,7 @@ def _check_ingress_unused(tx: Tx) -> None:
             )
 
 
-def _check_unused(tx: Tx, id: str) -> None:
+def _check_network_unused(tx: Tx, id: str) -> None:
     for service in tx.find(Service):
         if any(network.target == id for network in service.spec.task.networks):
             raise FailedPrecondition(f"network {id} is in use by service {service.id}")
@@ -141,7 +141,7 @@ def _check_unused(tx: Tx, id: str) -> None:
 
 
 def validate_network(spec: NetworkSpec) -> None:
-    """Check a spec by itself, in swarmkit's order.
+    """Validate a network spec without consulting the store, in the same order as swarmkit.
 
     Raises:
         InvalidSpec, Unsupported, PermissionDenied: with the message for the user.
@@ -158,39 +158,39 @@ def validate_network(spec: NetworkSpec) -> None:
         )
     _validate_driver(spec.driver, (OVERLAY, *NODE_LOCAL_DRIVERS, "remote"))
     if spec.addresses is not None:
-        _validate_plan(spec.addresses)
+        _validate_ipam_options(spec.addresses)
 
 
-def _validate_driver(driver: Driver | None, known: tuple[str, ...]) -> None:
+def _validate_driver(driver: Driver | None, supported: tuple[str, ...]) -> None:
     if driver is None:
         return
     if not driver.name:
         raise InvalidSpec("driver name: if driver is specified name is required")
-    if driver.name.lower() not in known:
+    if driver.name.lower() not in supported:
         raise InvalidSpec(f"plugin {driver.name} not supported")
 
 
-def _validate_plan(plan: AddressPlan) -> None:
+def _validate_ipam_options(plan: IpamConfig) -> None:
     _validate_driver(plan.driver, (DEFAULT_IPAM,))
     for subnet in plan.subnets:
         _validate_subnet(subnet)
 
 
-def _validate_subnet(asked: Subnet) -> None:
-    subnet = parse_subnet(asked.subnet)
+def _validate_subnet(config: Subnet) -> None:
+    subnet = parse_subnet(config.subnet)
     if subnet is None:
-        raise InvalidSpec(f"ipam configuration: invalid subnet {asked.subnet}")
-    for what, text, address in (
-        ("range", asked.range, _parse_first_address(asked.range)),
-        ("gateway", asked.gateway, _parse_address(asked.gateway)),
+        raise InvalidSpec(f"ipam configuration: invalid subnet {config.subnet}")
+    for field, text, address in (
+        ("range", config.range, _parse_first_address(config.range)),
+        ("gateway", config.gateway, _parse_address(config.gateway)),
     ):
         if not text:
             continue
         if address is None:
-            raise InvalidSpec(f"ipam configuration: invalid {what} {text}")
+            raise InvalidSpec(f"ipam configuration: invalid {field} {text}")
         if address.version != subnet.version or address not in subnet:
             raise InvalidSpec(
-                f"ipam configuration: subnet {asked.subnet} does not contain {what} {text}"
+                f"ipam configuration: subnet {config.subnet} does not contain {field} {text}"
             )
 
 
@@ -198,7 +198,7 @@ _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def _parse_first_address(text: str) -> _Address | None:
-    """Return the address before the prefix length, as it was written."""
+    """Parse the IP address part of a CIDR string, without masking its host bits."""
     return None if parse_subnet(text) is None else _parse_address(text.partition("/")[0])
 
 

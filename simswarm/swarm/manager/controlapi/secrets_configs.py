@@ -1,7 +1,7 @@
 """Creates, lists, updates and removes secrets and configs, and checks the references of services.
 
 Invariants:
-    I1. No answer contains a secret's data.
+    I1. No response contains a secret's data.
     I2. Data never changes. To replace it, users create another secret and update their services.
     I3. A secret or config that a service refers to can't be removed. Tasks are not checked.
 
@@ -17,7 +17,11 @@ from typing import NamedTuple
 
 from simswarm.swarm.base.errors import InUse, InvalidSpec, NameConflict, NotFound
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.controlapi.listing import at_version, get_existing, select
+from simswarm.swarm.manager.controlapi.listing import (
+    get_existing_object,
+    select,
+    with_client_version,
+)
 from simswarm.swarm.model.objects import Config, Secret, SecretOrConfig, Service
 from simswarm.swarm.model.secrets_configs import (
     SECRET_SIZE_LIMIT,
@@ -43,26 +47,26 @@ _KINDS: tuple[SecretOrConfigKind, ...] = ("secret", "config")
 
 
 class UnknownPlugin(NotFound):
-    """A secret's driver isn't installed. swarmkit passes this error on without a code."""
+    """A secret's driver is not installed. swarmkit returns this error without a status code."""
 
     code = "unknown"
 
 
-class _Rules(NamedTuple):
-    """The differences between secrets and configs."""
+class _SecretOrConfigRules(NamedTuple):
+    """The stored object type and the size limit, defined once for secrets and once for configs."""
 
     type: type[Secret] | type[Config]
     size_limit: int
-    """Data must be smaller than this number of bytes."""
+    """The exclusive upper bound on the size of the data, in bytes."""
 
 
-RULES: Mapping[SecretOrConfigKind, _Rules] = {
-    "secret": _Rules(Secret, SECRET_SIZE_LIMIT),
-    "config": _Rules(Config, 1000 * 1024),
+RULES: Mapping[SecretOrConfigKind, _SecretOrConfigRules] = {
+    "secret": _SecretOrConfigRules(Secret, SECRET_SIZE_LIMIT),
+    "config": _SecretOrConfigRules(Config, 1000 * 1024),
 }
 
 
-def references(spec: ServiceSpec, kind: SecretOrConfigKind) -> tuple[Reference, ...]:
+def list_references(spec: ServiceSpec, kind: SecretOrConfigKind) -> tuple[Reference, ...]:
     """Return a service's references to secrets or configs."""
     container = spec.task.container
     if kind == "secret":
@@ -81,24 +85,24 @@ def create_secret_or_config(
     Raises:
         NameConflict: the name is taken.
     """
-    of = RULES[kind].type
-    if tx.find(of, by_name(spec.name)):
+    object_type = RULES[kind].type
+    if tx.find(object_type, by_name(spec.name)):
         raise NameConflict(f"{kind} {spec.name} already exists")
-    return SecretOrConfigResult(without_secret_data(tx.create(of(id, spec))))
+    return SecretOrConfigResult(without_secret_data(tx.create(object_type(id, spec))))
 
 
 def update_secret_or_config(request: UpdateSecretOrConfig, tx: Tx) -> SecretOrConfigResult:
-    """Replace the labels.
+    """Replace the labels of a secret or config.
 
     Raises:
         NotFound, SequenceConflict: the object is gone, or was changed meanwhile.
-        InvalidSpec: something else is changed.
+        InvalidSpec: the request changes the name or the data.
     """
-    known, new = get_existing(tx, RULES[request.kind].type, request.id), request.spec
-    if new.name != known.spec.name or (new.data and new.data != known.spec.data):
+    stored, new = get_existing_object(tx, RULES[request.kind].type, request.id), request.spec
+    if new.name != stored.spec.name or (new.data and new.data != stored.spec.data):
         raise InvalidSpec("only updates to Labels are allowed")
     changed = replace(
-        at_version(known, request.version), spec=replace(known.spec, labels=new.labels)
+        with_client_version(stored, request.version), spec=replace(stored.spec, labels=new.labels)
     )
     return SecretOrConfigResult(without_secret_data(tx.update(changed)))
 
@@ -107,29 +111,29 @@ def remove_secret_or_config(kind: SecretOrConfigKind, id: str, tx: Tx) -> Remove
     """Delete a secret or config. Nodes that have it keep it as long as their tasks need it.
 
     Raises:
-        NotFound, InUse: it doesn't exist, or services refer to it.
+        NotFound, InUse: the object doesn't exist, or a service references it.
     """
-    of = RULES[kind].type
-    known = tx.get(of, id)
-    if known is None:
+    object_type = RULES[kind].type
+    stored = tx.get(object_type, id)
+    if stored is None:
         raise NotFound(f"could not find {kind} {id}")
     users = [
         service.spec.name
         for service in tx.find(Service)
-        if any(reference.id == id for reference in references(service.spec, kind))
+        if any(reference.id == id for reference in list_references(service.spec, kind))
     ]
     if users:
         plural = "s" if len(users) > 1 else ""
         raise InUse(
-            f"{kind} '{known.spec.name}' is in use by the following "
+            f"{kind} '{stored.spec.name}' is in use by the following "
             f"service{plural}: {', '.join(users)}"
         )
-    tx.delete(of, id)
+    tx.delete(object_type, id)
     return Removed(id)
 
 
 def validate_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec) -> None:
-    """Check a new secret or config by itself.
+    """Validate the spec of a new secret or config without consulting the store.
 
     Raises:
         InvalidSpec: invalid name or data.
@@ -148,8 +152,8 @@ def validate_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec
 
 def list_secret_or_config(view: View, request: ListSecretsOrConfigs) -> SecretOrConfigList:
     """Return secrets or configs with these names or ids, in order of id."""
-    found = select(view, RULES[request.kind].type, request.names, request.ids)
-    return SecretOrConfigList(tuple(map(without_secret_data, found)))
+    items = select(view, RULES[request.kind].type, request.names, request.ids)
+    return SecretOrConfigList(tuple(map(without_secret_data, items)))
 
 
 def without_secret_data(item: SecretOrConfig) -> SecretOrConfig:
@@ -163,18 +167,18 @@ def without_secret_data(item: SecretOrConfig) -> SecretOrConfig:
 
 
 def validate_references(container: ContainerSpec) -> None:
-    """Check a service's references to secrets and configs by themselves.
+    """Validate a service's references to secrets and configs without consulting the store.
 
     Raises:
-        InvalidSpec: one lacks its id, name or file, or two have the same file.
+        InvalidSpec: a reference has no id, name or target file, or two share a target file.
     """
-    _check_files("secret", container.secrets)
-    _check_files("config", container.configs)
+    _check_file_targets("secret", container.secrets)
+    _check_file_targets("config", container.configs)
 
 
-def _check_files(kind: SecretOrConfigKind, wanted: tuple[Reference, ...]) -> None:
+def _check_file_targets(kind: SecretOrConfigKind, file_references: tuple[Reference, ...]) -> None:
     files: dict[str, str] = {}
-    for reference in wanted:
+    for reference in file_references:
         if not reference.id or not reference.name:
             raise InvalidSpec(f"malformed {kind} reference")
         if reference.file is None:
@@ -193,13 +197,13 @@ def check_references(view: View, spec: ServiceSpec) -> None:
     """Check that the secrets and configs of a service exist under the given names.
 
     Raises:
-        InvalidSpec: one doesn't.
+        InvalidSpec: a referenced secret or config doesn't exist, or has a different name.
     """
     for kind in _KINDS:
         missing = []
-        for reference in references(spec, kind):
-            known = view.get(RULES[kind].type, reference.id)
-            if known is None or known.spec.name != reference.name:
+        for reference in list_references(spec, kind):
+            stored = view.get(RULES[kind].type, reference.id)
+            if stored is None or stored.spec.name != reference.name:
                 missing.append(reference.name)
         if missing:
             plural = "s" if len(missing) > 1 else ""

@@ -1,4 +1,4 @@
-"""Creates, updates, rolls back and removes services.
+"""Control API handlers that create, update, roll back and remove services.
 
 Invariants:
     I1. A service's `spec_version` is the object version that the update's author had read, 0 at
@@ -22,14 +22,14 @@ from simswarm.swarm.base.errors import (
     Unsupported,
 )
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.controlapi.listing import at_version, get_existing
+from simswarm.swarm.manager.controlapi.listing import get_existing_object, with_client_version
 from simswarm.swarm.manager.controlapi.networks import (
     check_ingress_exists,
     check_ingress_not_requested,
 )
 from simswarm.swarm.manager.controlapi.secrets_configs import check_references
 from simswarm.swarm.manager.controlapi.validation import is_job_spec
-from simswarm.swarm.manager.orchestrator.tasks import is_valid_node, new_task
+from simswarm.swarm.manager.orchestrator.tasks import can_node_keep_tasks, new_task
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.objects import JobStatus, Node, Service, UpdateState, UpdateStatus
 from simswarm.swarm.model.specs import Replicated, ServiceSpec
@@ -57,10 +57,10 @@ _SCIENTISTS = (
 )
 
 
-def draw_name(entropy: Entropy) -> str:
-    """Return a random name: an adjective and a scientist. It may be taken, though that is unlikely.
+def generate_service_name(entropy: Entropy) -> str:
+    """Return a random name of the form `adjective_scientist`, without checking for conflicts.
 
-    Docker draws names in the same way from other words (moby pkg/namesgenerator).
+    Docker generates names in the same way from other word lists (moby pkg/namesgenerator).
     """
     return f"{entropy.choice(_ADJECTIVES)}_{entropy.choice(_SCIENTISTS)}"
 
@@ -74,7 +74,7 @@ def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
         FailedPrecondition: there is no ingress network.
     """
     check_ingress_not_requested(tx, spec)
-    _check_ports(tx, spec, id)
+    _check_port_conflicts(tx, spec, id)
     check_ingress_exists(tx, spec)
     check_references(tx, spec)
     if tx.find(Service, by_name(spec.name)):
@@ -88,10 +88,11 @@ def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
 def restore_service(
     create: Callable[[Tx], Result], places: Sequence[tuple[int, str]], entropy: Entropy, tx: Tx
 ) -> ServiceResult:
-    """Create a service, and in the same write its tasks for some slots and node ids.
+    """Create a service and, in the same write, tasks that are preassigned to nodes.
 
-    The scheduler confirms these tasks as it does those of global services. Slots whose node doesn't
-    suit the service, and services that aren't replicated, are left to the orchestrator.
+    `places` lists (slot, node id) pairs. The scheduler confirms these tasks like those of global
+    services. Slots whose node is ineligible, and services that aren't replicated, are left to the
+    orchestrator.
     """
     result = create(tx)
     assert isinstance(result, ServiceResult)
@@ -99,7 +100,7 @@ def restore_service(
     replicas = spec.mode.replicas if isinstance(spec.mode, Replicated) else 0
     for slot, node_id in places[:replicas]:
         node = tx.get(Node, node_id)
-        if node and is_valid_node(node) and satisfies(spec.task.placement.constraints, node):
+        if node and can_node_keep_tasks(node) and satisfies(spec.task.placement.constraints, node):
             tx.create(new_task(tx, result.service, entropy, slot=slot, node_id=node_id))
     return result
 
@@ -109,20 +110,20 @@ def update_service(request: UpdateService, tx: Tx) -> ServiceResult:
 
     Raises:
         NotFound, SequenceConflict: the service is gone, or was changed meanwhile.
-        Unsupported: another mode or name.
+        Unsupported: the update changes the service's mode or name.
         InUse, InvalidSpec, FailedPrecondition: see `create_service`.
     """
-    service = _check_update(tx, request)
+    service = _validate_service_update(tx, request)
     return _replace_spec(tx, request, service, request.spec, request.version)
 
 
 def rollback_service(request: UpdateService, tx: Tx) -> ServiceResult:
-    """Restore a service's previous spec. The one in the request is validated, but not used.
+    """Restore a service's previous spec. The request's spec is validated, but not used.
 
     Raises:
         FailedPrecondition: there is no previous spec. Other errors: see `update_service`.
     """
-    service = _check_update(tx, request)
+    service = _validate_service_update(tx, request)
     if service.previous_spec is None:
         raise FailedPrecondition(f"service {service.id} does not have a previous spec")
     status = UpdateStatus(UpdateState.ROLLBACK_STARTED, MANUAL_ROLLBACK, started_at=tx.now.wall)
@@ -132,7 +133,7 @@ def rollback_service(request: UpdateService, tx: Tx) -> ServiceResult:
 
 def remove_service(id: str, tx: Tx) -> Removed:
     """Delete a service. The orchestrator then removes its tasks."""
-    tx.delete(Service, get_existing(tx, Service, id).id)
+    tx.delete(Service, get_existing_object(tx, Service, id).id)
     return Removed(id)
 
 
@@ -146,31 +147,31 @@ def _replace_spec(
 ) -> ServiceResult:
     check_ingress_exists(tx, spec)
     changed = replace(
-        at_version(service, request.version),
+        with_client_version(service, request.version),
         spec=spec,
         spec_version=spec_version,
         previous_spec=service.spec,
         previous_spec_version=service.spec_version,
         update_status=status,
-        job=_next_iteration(service, tx),
+        job=_start_next_job_iteration(service, tx),
     )
     return ServiceResult(tx.update(changed))
 
 
-def _next_iteration(service: Service, tx: Tx) -> JobStatus | None:
-    """Start the next iteration of a job. Every update does so, even one that changes nothing."""
+def _start_next_job_iteration(service: Service, tx: Tx) -> JobStatus | None:
+    """Start a new iteration of a job. Called for every update of the job, even a no-op update."""
     if service.job is None:
         return None
     return JobStatus(service.job.iteration + 1, tx.now.wall)
 
 
-def _check_update(tx: Tx, request: UpdateService) -> Service:
-    """Check for changes that an update must not make, in swarmkit's order. Return the service."""
+def _validate_service_update(tx: Tx, request: UpdateService) -> Service:
+    """Refuse forbidden changes, checking in swarmkit's order, and return the stored service."""
     spec = request.spec
     check_ingress_not_requested(tx, spec)
-    service = get_existing(tx, Service, request.id)
+    service = get_existing_object(tx, Service, request.id)
     if spec.endpoint is not None and spec.endpoint != service.spec.endpoint:
-        _check_ports(tx, spec, service.id)
+        _check_port_conflicts(tx, spec, service.id)
     check_references(tx, spec)
     if type(spec.mode) is not type(service.spec.mode):
         raise Unsupported("service mode change is not allowed")
@@ -179,7 +180,7 @@ def _check_update(tx: Tx, request: UpdateService) -> Service:
     return service
 
 
-def _check_ports(tx: Tx, spec: ServiceSpec, id: str) -> None:
+def _check_port_conflicts(tx: Tx, spec: ServiceSpec, id: str) -> None:
     """Check that no other service publishes the same ports.
 
     Two services may publish the same host port: they conflict only if their tasks share a node.

@@ -1,4 +1,4 @@
-"""Validates service specs, in swarmkit's order and with its messages.
+"""Validates service specs, with the same order of checks and error messages as swarmkit.
 
 Invariants:
     I1. The first error found is reported, so the order of the checks is observable.
@@ -8,8 +8,8 @@ Quirks of Swarm that are reproduced: rollback settings are not checked at all; a
 can't be parsed is refused with the parser's message and no code.
 
 Source: swarmkit manager/controlapi/service.go (validateServiceSpec and below), common.go.
-Not here: checks that depend on other objects (names and ports: `services.py`; secrets and configs:
-`secrets_configs.py`).
+Checks that depend on other objects are implemented in `services.py` (names and ports) and
+`secrets_configs.py`.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ NANO_CPUS_MIN = 1_000_000
 MEMORY_BYTES_MIN = 4 * 1024 * 1024
 RUNTIME_NAME_MIN = 3
 REPLICAS_LIMIT = 2**63 - 1
-"""A larger number would be stored as a negative one."""
+"""The maximum replica count. A larger number would overflow a signed 64-bit integer."""
 
 _NAME = re.compile(r"[a-zA-Z0-9](?:[-_]*[A-Za-z0-9])*")
 
@@ -61,24 +61,24 @@ class InvalidConstraint(InvalidSpec):
 
 
 def validate_service_spec(spec: ServiceSpec) -> None:
-    """Check a spec by itself.
+    """Validate a service spec without consulting the store.
 
     Raises:
         InvalidSpec: with the message for the user.
     """
     validate_name(spec.name)
     _validate_task(spec.task)
-    _validate_mode(spec.mode)
+    _validate_service_mode(spec.mode)
     if spec.update is not None:
         if is_job_spec(spec):
             raise InvalidSpec("Jobs may not have an update config")
-        _validate_update(spec.update)
+        _validate_update_config(spec.update)
     if spec.endpoint is not None:
         _validate_endpoint(spec.endpoint)
 
 
 def is_job_spec(spec: ServiceSpec) -> bool:
-    """True for jobs of either kind."""
+    """Return True if the spec describes a replicated or global job."""
     return isinstance(spec.mode, ReplicatedJob | GlobalJob)
 
 
@@ -100,7 +100,7 @@ def _validate_task(task: TaskSpec) -> None:
     _validate_resources(task.limits)
     _validate_resources(task.reservations)
     if task.restart is not None:
-        _validate_restart(task.restart)
+        _validate_restart_policy(task.restart)
     _validate_constraints(task.placement.constraints)
     if task.runtime.kind == "container":
         validate_references(task.container)
@@ -112,14 +112,14 @@ def _validate_runtime(task: TaskSpec) -> None:
         case "container":
             _validate_container(_expand_templates(task))
         case "generic":
-            _validate_generic(task.runtime)
+            _validate_generic_runtime(task.runtime)
         case "none":
             raise InvalidSpec("TaskSpec: missing runtime")
         case "attachment":
             raise Unsupported("RuntimeSpec: unimplemented runtime in service spec")
 
 
-def _validate_generic(runtime: Runtime) -> None:
+def _validate_generic_runtime(runtime: Runtime) -> None:
     if len(runtime.name.encode()) < RUNTIME_NAME_MIN:
         raise InvalidSpec(f"Generic runtime: Invalid name {json.dumps(runtime.name)}")
     if runtime.name.lower() in ("container", "attachment"):
@@ -131,13 +131,13 @@ def _validate_generic(runtime: Runtime) -> None:
 def _validate_resources(resources: Resources) -> None:
     cpus, memory = resources.nano_cpus, resources.memory_bytes
     if cpus != 0 and cpus < NANO_CPUS_MIN:
-        shown = repr(cpus / 1e9).removesuffix(".0")  # as Go prints it
-        raise InvalidSpec(f"invalid cpu value {shown}: Must be at least 0.001")
+        formatted = repr(cpus / 1e9).removesuffix(".0")  # as Go prints it
+        raise InvalidSpec(f"invalid cpu value {formatted}: Must be at least 0.001")
     if memory != 0 and memory < MEMORY_BYTES_MIN:
         raise InvalidSpec(f"invalid memory value {memory}: Must be at least 4MiB")
 
 
-def _validate_restart(restart: RestartPolicy) -> None:
+def _validate_restart_policy(restart: RestartPolicy) -> None:
     if restart.delay is not None and restart.delay < 0:
         raise InvalidSpec("TaskSpec: restart-delay cannot be negative")
     if restart.window is not None and restart.window < 0:
@@ -181,10 +181,10 @@ def _validate_container(container: ContainerSpec) -> None:
             raise InvalidSpec(f"ContainerSpec: duplicate mount point: {mount.target}")
         targets[mount.target] = None
     if container.health is not None:
-        _validate_health(container.health)
+        _validate_health_check(container.health)
 
 
-def _validate_health(health: HealthCheck) -> None:
+def _validate_health_check(health: HealthCheck) -> None:
     for name, value in (
         ("Interval", health.interval),
         ("Timeout", health.timeout),
@@ -196,7 +196,7 @@ def _validate_health(health: HealthCheck) -> None:
         raise InvalidSpec("ContainerSpec: Retries in HealthConfig cannot be negative")
 
 
-def _validate_mode(mode: ServiceMode) -> None:
+def _validate_service_mode(mode: ServiceMode) -> None:
     match mode:
         case Replicated(replicas=replicas):
             _validate_count("Number of replicas must be non-negative", replicas)
@@ -214,12 +214,12 @@ def _validate_count(error: str, count: int) -> None:
         raise InvalidSpec(error)
 
 
-def _validate_update(update: UpdateConfig) -> None:
+def _validate_update_config(update: UpdateConfig) -> None:
     if update.delay < 0:
         raise InvalidSpec("TaskSpec: update-delay cannot be negative")
     if update.monitor is not None and update.monitor < 0:
         raise InvalidSpec("TaskSpec: update-monitor cannot be negative")
-    # written so that "not a number" fails as well
+    # The negated range check also refuses NaN.
     if not 0 <= update.max_failure_ratio <= 1:
         raise InvalidSpec("TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1")
 

@@ -1,13 +1,13 @@
-"""Creates, updates, lists and removes the objects of cluster volumes.
+"""Control API handlers that create, update, list and remove cluster volumes (CSI).
 
-The volume plugins act on them later.
+The handlers change only the store. The storage plugins are called asynchronously.
 
 Invariants:
     I1. Only the labels and the availability of a volume can change.
     I2. A volume that is published to a node can only be removed by force, and then at once.
 
 Source: swarmkit manager/controlapi/volume.go.
-Not here: the work of the plugins (`manager/volume_plugins.py`).
+The calls to the plugins are implemented in `manager/volume_plugins.py`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,11 @@ from functools import partial
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, SimswarmError
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.controlapi.listing import Operation, at_version, get_existing
+from simswarm.swarm.manager.controlapi.listing import (
+    Operation,
+    get_existing_object,
+    with_client_version,
+)
 from simswarm.swarm.model.objects import Secret, Volume
 from simswarm.swarm.model.volumes import VolumeSpec
 from simswarm.swarm.store import Tx, View, by_name
@@ -56,29 +60,29 @@ def create_volume(spec: VolumeSpec, id: str, tx: Tx) -> control.VolumeResult:
 
 
 def update_volume(request: control.UpdateVolume, tx: Tx) -> control.VolumeResult:
-    """Replace labels and availability.
+    """Replace a volume's labels and availability.
 
     Raises:
         NotFound, SequenceConflict: the volume is gone, or was changed meanwhile.
-        InvalidSpec: another field is changed.
+        InvalidSpec: the request changes an immutable field.
     """
-    volume = get_existing(tx, Volume, request.id)
+    volume = get_existing_object(tx, Volume, request.id)
     for field, swarm_name in _IMMUTABLE_FIELDS.items():
         if getattr(request.spec, field) != getattr(volume.spec, field):
             raise InvalidSpec(f"{swarm_name} cannot be updated")
     return control.VolumeResult(
-        tx.update(replace(at_version(volume, request.version), spec=request.spec))
+        tx.update(replace(with_client_version(volume, request.version), spec=request.spec))
     )
 
 
 def remove_volume(request: control.RemoveVolume, tx: Tx) -> control.Removed:
-    """Mark a volume for removal by its plugin, or delete it at once.
+    """Mark a volume for removal by its plugin, or delete it immediately if forced.
 
     Raises:
-        NotFound: it doesn't exist.
-        FailedPrecondition: it is published to a node.
+        NotFound: the volume doesn't exist.
+        FailedPrecondition: the volume is published to a node, and the removal is not forced.
     """
-    volume = get_existing(tx, Volume, request.id)
+    volume = get_existing_object(tx, Volume, request.id)
     if request.force:
         tx.delete(Volume, volume.id)
     elif volume.publications:
@@ -88,13 +92,13 @@ def remove_volume(request: control.RemoveVolume, tx: Tx) -> control.Removed:
     return control.Removed(volume.id)
 
 
-def volume_operation(
+def build_volume_operation(
     request: control.CreateVolume | control.UpdateVolume | control.RemoveVolume, entropy: Entropy
 ) -> Operation:
     """Validate a request, and return the operation that carries it out.
 
     Raises:
-        InvalidSpec: something is missing.
+        InvalidSpec: a required field is missing.
     """
     if isinstance(request, control.RemoveVolume):
         return partial(remove_volume, request)

@@ -1,7 +1,7 @@
 """Keeps track of the tasks, secrets, configs and volumes that one node has been sent.
 
 Source: swarmkit manager/dispatcher/assignments.go.
-Not here: when they are sent (`dispatcher.py`), the node's session (`sessions.py`).
+`dispatcher.py` decides when assignments are sent. Sessions are implemented in `sessions.py`.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from simswarm.swarm.model.objects import (
     Task,
     TaskState,
     Volume,
-    secrets_and_configs_of,
-    tasks_equal_stable,
+    are_tasks_equivalent,
+    list_secrets_and_configs,
 )
 from simswarm.swarm.model.volumes import PublishState
 from simswarm.swarm.store import View
@@ -36,10 +36,10 @@ from simswarm.swarm.wire.dispatcher import (
 
 
 class Dependencies:
-    """The secrets and configs that one node needs, each with the tasks and volumes that use it.
+    """Tracks the secrets and configs that a node needs, and which tasks and volumes use them.
 
-    A driver is asked for its secret again for each task, and may provide a different one each time.
-    Such a secret gets the id SECRET.TASK.
+    A secret driver is queried once per task, and may return a different value each time. A value
+    that is not reusable is sent under the id SECRET.TASK.
     """
 
     def __init__(self, view: View) -> None:
@@ -49,34 +49,37 @@ class Dependencies:
     def add(
         self, user: str, keys: Iterable[SecretOrConfigKey]
     ) -> list[tuple[SecretOrConfigKey, SecretOrConfig]]:
-        """Add a user, and return the secrets and configs that must be sent along."""
+        """Register a task or volume, and return the secrets and configs to send with it."""
         needed: list[tuple[SecretOrConfigKey, SecretOrConfig]] = []
         for key in keys:
             is_new = key not in self._users
             self._users.setdefault(key, {})[user] = None
-            found = self._find(key)
-            if found is not None and (is_new or found.spec.driver):
-                needed.append((key, found))
+            item = self._find_dependency(key)
+            if item is not None and (is_new or item.spec.driver):
+                needed.append((key, item))
         return needed
 
-    def provided(
+    def register_driver_secret(
         self, user: str, key: SecretOrConfigKey, *, reusable: bool
     ) -> SecretOrConfigKey | None:
-        """Return the key under which a secret from a driver is sent. None: it is no longer
-        needed."""
+        """Register a secret value from a driver plugin, and return the key to send it under.
+
+        A value that isn't reusable gets a task-specific key. Return None if the task no longer uses
+        the secret.
+        """
         if user not in self._users.get(key, ()):
             return None
         if reusable:
             return key
-        own = _own(key, user)
-        self._users[own] = {user: None}
-        return own
+        task_key = _make_task_specific_key(key, user)
+        self._users[task_key] = {user: None}
+        return task_key
 
     def release(
         self, user: str, keys: Iterable[SecretOrConfigKey]
     ) -> list[tuple[SecretOrConfigKey, ReleaseSecretOrConfig]]:
-        """Remove a user, and return what no other user needs."""
-        idle: list[tuple[SecretOrConfigKey, ReleaseSecretOrConfig]] = []
+        """Unregister a task or volume, and return the secrets and configs that are now unused."""
+        unused: list[tuple[SecretOrConfigKey, ReleaseSecretOrConfig]] = []
         for key in keys:
             users = self._users.get(key)
             if users is None or user not in users:
@@ -84,29 +87,29 @@ class Dependencies:
             del users[user]
             if not users:
                 del self._users[key]
-                idle.append((key, ReleaseSecretOrConfig(*key)))
-            own = _own(key, user)
-            if self._users.pop(own, None) is not None:
-                idle.append((own, ReleaseSecretOrConfig(*own)))
-        return idle
+                unused.append((key, ReleaseSecretOrConfig(*key)))
+            task_key = _make_task_specific_key(key, user)
+            if self._users.pop(task_key, None) is not None:
+                unused.append((task_key, ReleaseSecretOrConfig(*task_key)))
+        return unused
 
-    def _find(self, key: SecretOrConfigKey) -> SecretOrConfig | None:
+    def _find_dependency(self, key: SecretOrConfigKey) -> SecretOrConfig | None:
         kind, id = key
         return self._view.get(Secret, id) if kind == "secret" else self._view.get(Config, id)
 
 
-def _own(key: SecretOrConfigKey, user: str) -> SecretOrConfigKey:
-    """Return the key of a secret that only this user may have."""
+def _make_task_specific_key(key: SecretOrConfigKey, user: str) -> SecretOrConfigKey:
+    """Return the key of a secret value that is specific to one task."""
     return key[0], f"{key[1]}.{user}"
 
 
 class AssignmentStream:
-    """Computes what a node is sent: first all its tasks, then changes in small batches.
+    """Builds the assignment messages for one node: a complete set, then incremental batches.
 
         COMPLETE ("" → "1"), INCREMENTAL ("1" → "2"), INCREMENTAL ("2" → "3"), …
 
     The dispatcher sends a message 100 ms after the latest change, or once 100 changes have
-    gathered. A message contains one change per task.
+    accumulated. A message contains one change per task.
 
     A node also gets the secrets and configs that its tasks and cluster volumes refer to, and no
     others:
@@ -124,8 +127,8 @@ class AssignmentStream:
         I4. Each secret and config on a node is used by a live task or a volume there.
         I5. Nothing is sent while a driver still has to provide a secret for the message.
         I6. A cluster volume is sent when it is PUBLISHED on the node, and its release as long as
-            the node must release it: again in each new stream, because a rebooted node knows
-            nothing.
+            the node must release it: again in each new stream, because a rebooted node has
+            lost that state.
 
     Source: swarmkit manager/dispatcher/assignments.go (addTaskDependencies,
     releaseTaskDependencies; there a task's own secrets stay on the node until its next session),
@@ -145,34 +148,36 @@ class AssignmentStream:
         """Tasks that the node has been sent, or is about to be, by id."""
         self._changes: dict[str, AssignTask | RemoveTask] = {}
         self._volumes: dict[str, PublishState] = {}
-        """The states of the node's cluster volumes that it was last sent."""
+        """The publish state last sent to the node for each of its cluster volumes."""
         self._volume_changes: dict[str, AssignVolume | ReleaseVolume] = {}
         self._secrets_to_request: list[tuple[Secret, Task]] = []
         """Secrets to request from drivers, each with the task that needs it."""
-        self.unanswered_requests = 0
-        """Number of requests to drivers that have not been answered."""
+        self.pending_driver_requests = 0
+        """The number of requests to secret drivers that still await a response."""
         self.modifications = 0
         """Changes since the last message. Two changes of one task count twice, as in swarmkit."""
 
     def put(self, task: Task) -> bool:
-        """Add or update a task of this node. True: the node must be sent something."""
+        """Add or update a task of this node. Return True if there is a change to send."""
         if task.status.state < TaskState.ASSIGNED:
             return False
-        known = self._tasks.get(task.id)
+        previous = self._tasks.get(task.id)
         self._tasks[task.id] = task
         if (
-            known is not None
+            previous is not None
             and task.status.state > TaskState.ASSIGNED
-            and tasks_equal_stable(known, task)
+            and are_tasks_equivalent(previous, task)
         ):
-            if task.status.state <= TaskState.RUNNING or not self._release(
-                task.id, secrets_and_configs_of(task.spec)
-            ):
+            # Only the status changed, which the agent itself reported. The task is not sent
+            # back, but its secrets and configs are released once it has terminated.
+            if task.status.state <= TaskState.RUNNING:
+                return False
+            if not self._release_dependencies(task.id, list_secrets_and_configs(task.spec)):
                 return False
             self.modifications += 1
             return True
-        if known is None and task.status.state <= TaskState.RUNNING:
-            for key, item in self._dependencies.add(task.id, secrets_and_configs_of(task.spec)):
+        if previous is None and task.status.state <= TaskState.RUNNING:
+            for key, item in self._dependencies.add(task.id, list_secrets_and_configs(task.spec)):
                 if isinstance(item, Secret) and item.spec.driver:
                     self._secrets_to_request.append((item, task))
                 else:
@@ -182,27 +187,27 @@ class AssignmentStream:
         return True
 
     def remove(self, task_id: str) -> bool:
-        """Remove a deleted task. True: the node must be sent something."""
-        known = self._tasks.pop(task_id, None)
-        if known is None:
+        """Remove a deleted task. Return True if there is a change to send."""
+        task = self._tasks.pop(task_id, None)
+        if task is None:
             return False
         self._changes[task_id] = RemoveTask(task_id)
-        self._release(known.id, secrets_and_configs_of(known.spec))
+        self._release_dependencies(task.id, list_secrets_and_configs(task.spec))
         self.modifications += 1
         return True
 
     def put_volume(self, volume: Volume) -> bool:
-        """Update a cluster volume. True: the node must be sent something."""
-        publication = volume.publication_on(self._node_id)
+        """Update a cluster volume. Return True if there is a change to send."""
+        publication = volume.find_publication(self._node_id)
         if publication is None or publication.state < PublishState.PUBLISHED:
             return False
         secrets: list[SecretOrConfigKey] = [
             ("secret", secret.secret_id) for secret in volume.spec.secrets
         ]
         if publication.state > PublishState.PENDING_NODE_UNPUBLISH:
-            # the node has released it, as it was told before
-            known = self._volumes.pop(volume.id, None)
-            modified = known is not None and self._release(volume.id, secrets)
+            # The node has already released the volume, so only its secrets remain to be removed.
+            last_sent = self._volumes.pop(volume.id, None)
+            modified = last_sent is not None and self._release_dependencies(volume.id, secrets)
             if modified:
                 self.modifications += 1
             return modified
@@ -212,9 +217,9 @@ class AssignmentStream:
         for key, item in self._dependencies.add(volume.id, secrets):
             if not item.spec.driver:  # drivers provide secrets for tasks only, as in Swarm
                 self._secrets_and_configs[key] = AssignSecretOrConfig(item)
-        assert volume.spec.driver is not None, "the control API requires a driver"
-        is_there = publication.state is PublishState.PUBLISHED
-        change = AssignVolume if is_there else ReleaseVolume
+        assert volume.spec.driver is not None, "expected the cluster volume to have a driver"
+        is_published = publication.state is PublishState.PUBLISHED
+        change = AssignVolume if is_published else ReleaseVolume
         self._volume_changes[volume.id] = change(
             volume.id, volume.spec.driver.name, volume.spec.name
         )
@@ -222,35 +227,36 @@ class AssignmentStream:
         return True
 
     def take_secret_requests(self) -> list[tuple[Secret, Task]]:
-        """Return the secrets to request from drivers now. Each must be answered with `provide`."""
-        wanted, self._secrets_to_request = self._secrets_to_request, []
-        self.unanswered_requests += len(wanted)
-        return wanted
+        """Return and clear the list of secrets that must be fetched from driver plugins.
 
-    def provide(self, secret: Secret, task: Task, provided: SecretPayload | None) -> None:
-        """Add a driver's answer. None: the task gets no secret."""
-        self.unanswered_requests -= 1
-        if provided is None:
+        The caller must pass each driver's response to `on_driver_response`.
+        """
+        requests, self._secrets_to_request = self._secrets_to_request, []
+        self.pending_driver_requests += len(requests)
+        return requests
+
+    def on_driver_response(self, secret: Secret, task: Task, payload: SecretPayload | None) -> None:
+        """Record a secret driver's response. If `payload` is None, the task gets no secret."""
+        self.pending_driver_requests -= 1
+        if payload is None:
             return
-        key = self._dependencies.provided(
-            task.id, ("secret", secret.id), reusable=provided.reusable
+        key = self._dependencies.register_driver_secret(
+            task.id, ("secret", secret.id), reusable=payload.reusable
         )
         if key is not None:
-            spec = replace(secret.spec, data=provided.data)
+            spec = replace(secret.spec, data=payload.data)
             self._secrets_and_configs[key] = AssignSecretOrConfig(
                 replace(secret, id=key[1], spec=spec)
             )
 
-    def _release(self, user: str, keys: Sequence[SecretOrConfigKey]) -> bool:
-        """Remove secrets that a task or volume no longer needs. True: the node must be sent
-        something."""
-        idle = self._dependencies.release(user, keys)
-        self._secrets_and_configs.update(idle)
-        return bool(idle)
+    def _release_dependencies(self, user: str, keys: Sequence[SecretOrConfigKey]) -> bool:
+        """Release the secrets and configs of a task or volume. Return True if any is now unused."""
+        unused = self._dependencies.release(user, keys)
+        self._secrets_and_configs.update(unused)
+        return bool(unused)
 
-    def message(self) -> Assignments:
-        """Return the next message: complete if it is the first, else the changes since the last
-        one."""
+    def build_message(self) -> Assignments:
+        """Build the next message: COMPLETE for the first, INCREMENTAL for all later messages."""
         kind = AssignmentsKind.INCREMENTAL if self._sequence else AssignmentsKind.COMPLETE
         applies_to = str(self._sequence) if self._sequence else ""
         self._sequence += 1
@@ -266,9 +272,11 @@ class AssignmentStream:
         return Assignments(self._session_id, kind, applies_to, str(self._sequence), changes)
 
     def check_invariants(self) -> None:
-        """Pending changes agree with the node's tasks."""
+        """Assert that the pending changes are consistent with the node's tasks."""
         for task_id, change in self._changes.items():
             if isinstance(change, AssignTask):
-                assert task_id in self._tasks, "a removed task is still assigned"
+                assert task_id in self._tasks, "a pending assignment refers to an unknown task"
             else:
-                assert task_id not in self._tasks, "an assigned task is still removed"
+                assert task_id not in self._tasks, (
+                    "a removal is pending for a task that is still assigned"
+                )

@@ -12,7 +12,7 @@ Invariants:
     I3. Only the node itself may use its session.
 
 Source: swarmkit manager/dispatcher/nodes.go, period.go, heartbeat/heartbeat.go.
-Not here: the consequences of a missed deadline (`dispatcher.py`).
+Missed deadlines are handled in `dispatcher.py`.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ from simswarm.swarm.model.defaults import (
 )
 
 OWNER = "dispatcher"
-NOWHERE = Route("")
+NO_ROUTE = Route("")
 SHORTEST_PERIOD: Duration = 100 * MILLISECOND
-"""A shorter period is stored, but not used: its heartbeats would bring the simulation to a halt."""
+"""The minimum effective heartbeat period. More frequent heartbeats would stall the simulation."""
 
 
 class AgentRefusal(Value, frozen=True):
@@ -49,37 +49,40 @@ NODE_NOT_REGISTERED = AgentRefusal("not found", "node not registered")
 NODE_NOT_FOUND = AgentRefusal("unknown", "node not found")
 SESSION_INVALID = AgentRefusal("invalid argument", "session invalid")
 STOPPED = AgentRefusal("aborted", "dispatcher is stopped")
-NOT_ITS_TASK = AgentRefusal("permission denied", "cannot update a task not assigned this node")
-NOT_ITS_NODE = AgentRefusal("permission denied", "node does not belong to the caller")
+TASK_NOT_OWNED = AgentRefusal("permission denied", "cannot update a task not assigned this node")
+NODE_NOT_OWNED = AgentRefusal("permission denied", "node does not belong to the caller")
 
 
 class NodeSession:
-    """The session of one node. After a change of leader `session_id` is empty until the node
-    registers."""
+    """The dispatcher's session with one node's agent.
+
+    After a leader change, `session_id` is empty until the node registers.
+    """
 
     def __init__(self, node_id: str, epoch: int) -> None:
         self.node_id = node_id
         self.session_id = ""
-        self.route = NOWHERE
+        self.route = NO_ROUTE
         self.attempts = 0
         self.registered_at: Instant | None = None
         self.stream: AssignmentStream | None = None
         self.broken = False
-        """The connection to the agent broke and messages may be lost: the agent must open the
-        session again."""
+        """True if the connection broke and messages may be lost. The agent must reopen the session.
+        """
         self.expiry_key = TimerKey(OWNER, epoch, f"expiry/{node_id}")
         self.batch_key = TimerKey(OWNER, epoch, f"batch/{node_id}")
 
     def has_id(self, session_id: str) -> bool:
-        """True if this is the id of the node's session."""
+        """Return True if `session_id` identifies the node's current session."""
         return bool(session_id) and self.session_id == session_id
 
-    def may_open(self, offered: str, now: Instant) -> bool:
-        """True if the node may open a session now: the one that it has, or a new one.
+    def admit_open_request(self, session_id: str, now: Instant) -> bool:
+        """Return True if the node may open a session now, and count the attempt.
 
-        New sessions are limited. A refused attempt counts, but doesn't extend the window.
+        Reopening the current session is always allowed. New sessions are rate-limited: a refused
+        attempt counts, but doesn't extend the window.
         """
-        if self.has_id(offered):
+        if self.has_id(session_id):
             return True
         if self.registered_at is None or now - self.registered_at > REGISTRATION_WINDOW:
             self.attempts = 0
@@ -98,17 +101,17 @@ class Sessions:
         self._entropy = entropy
         self._epoch = epoch
         self.by_node: dict[str, NodeSession] = {}
-        """In order of registration."""
+        """The sessions by node id, in order of registration."""
         self.period: Duration = HEARTBEAT_PERIOD
-        """From the cluster object; used from each node's next heartbeat reply on."""
+        """The cluster's heartbeat period. A change takes effect at each node's next heartbeat."""
 
     def check(
         self, node_id: str, session_id: str, identity: Identity, route: Route
     ) -> NodeSession | AgentRefusal:
-        """Return the node's session if the message may use it, or the reason why not.
+        """Return the node's session if the message may use it, otherwise the refusal.
 
         If the message came by another route than the session's, one of the two is outdated. Either
-        the message is old, and nobody receives the refusal; or an old request has changed the
+        the message is old, and the refusal is never delivered; or an old request has changed the
         session's route, and the agent must open the session again.
         """
         session = self.by_node.get(node_id)
@@ -117,18 +120,23 @@ class Sessions:
         if not session.has_id(session_id) or session.broken:
             return SESSION_INVALID
         if identity.node_id != node_id:
-            return NOT_ITS_NODE
+            return NODE_NOT_OWNED
         return SESSION_INVALID if route != session.route else session
 
-    def expect(self, node_id: str) -> NodeSession:
-        """Add a node that the previous leader knew, and give it six periods to register."""
+    def add_placeholder_session(self, node_id: str) -> NodeSession:
+        """Create a placeholder session for a node that was known to the previous leader.
+
+        The session expires unless the node registers within six heartbeat periods.
+        """
         session = NodeSession(node_id, self._epoch)
         self.by_node[node_id] = session
-        self._out.set_timer(session.expiry_key, self._draw_period() * UNKNOWN_GRACE_MULTIPLIER)
+        self._out.set_timer(
+            session.expiry_key, self._choose_heartbeat_period() * UNKNOWN_GRACE_MULTIPLIER
+        )
         return session
 
     def register(self, node_id: str, route: Route) -> NodeSession:
-        """Create a new session for a node. Its count of attempts is kept."""
+        """Create a new session for a node, preserving its rate limit counter."""
         session = NodeSession(node_id, self._epoch)
         previous = self.by_node.get(node_id)
         if previous is not None:
@@ -143,13 +151,13 @@ class Sessions:
         return session
 
     def extend_deadline(self, session: NodeSession) -> Duration:
-        """Extend a node's deadline, and return the period until its next heartbeat."""
-        period = self._draw_period()
+        """Extend a node's heartbeat deadline, and return the interval until its next heartbeat."""
+        period = self._choose_heartbeat_period()
         self._out.set_timer(session.expiry_key, period * GRACE_MULTIPLIER)
         return period
 
     def drop(self, node_id: str) -> NodeSession | None:
-        """Remove a node."""
+        """Remove a node's session and cancel its timers. Return the session, if there was one."""
         session = self.by_node.pop(node_id, None)
         if session is not None:
             self._out.cancel_timer(session.expiry_key)
@@ -157,7 +165,7 @@ class Sessions:
                 self._out.cancel_timer(session.batch_key)
         return session
 
-    def _draw_period(self) -> Duration:
+    def _choose_heartbeat_period(self) -> Duration:
         period = max(self.period, SHORTEST_PERIOD)
         epsilon = min(HEARTBEAT_EPSILON, period // 2)  # a short period must stay positive
         return period + self._entropy.integer(-epsilon, epsilon)

@@ -1,8 +1,8 @@
 """Batches the dispatcher's writes: reported task statuses, node statuses and released volumes.
 
 The latest report per task, node or volume is kept until the next flush. A flush happens every 100
-ms, counted from the end of the previous one, or at once when 10,000 reports have gathered. The
-timer is only set while something waits, but in phase, so that a report waits 0 to 100 ms.
+ms, counted from the end of the previous one, or immediately once 10,000 reports are pending. The
+timer runs only while reports are pending, but stays in phase, so a report waits 0 to 100 ms.
 
 Invariants:
     I1. A task's observed state never decreases: lower reports are dropped.
@@ -22,7 +22,7 @@ from typing import ClassVar
 from simswarm.swarm.base.effects import Outbox, TimerKey
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.work_queue import chunks
+from simswarm.swarm.manager.work_queue import split_into_chunks
 from simswarm.swarm.model.defaults import (
     STATUS_BATCH_INTERVAL,
     STATUS_BATCH_ITEMS,
@@ -44,15 +44,15 @@ UNKNOWN_MESSAGE = 'Node moved to "unknown" state due to leadership change in clu
 
 
 class NodeUpdate(Value, frozen=True):
-    """A change of a node. An empty address or missing description leaves the stored one."""
+    """A change of a node's status. An empty address or description keeps the stored value."""
 
     node_id: str
     status: NodeStatus
     description: NodeDescription | None = None
 
 
-class ApplyUpdates(Value, frozen=True):
-    """Writes reported task statuses and node changes.
+class StatusUpdatesWrite(Value, frozen=True):
+    """A store write that applies the task statuses and node updates reported by agents.
 
     Reports about deleted objects are dropped, as are statuses that are unchanged or lower than the
     stored ones.
@@ -65,11 +65,11 @@ class ApplyUpdates(Value, frozen=True):
 
     def __call__(self, tx: Tx) -> None:
         for task_id, status in self.statuses:
-            self._put_status(tx, task_id, status)
+            self._write_task_status(tx, task_id, status)
         for update in self.nodes:
-            self._put_node(tx, update)
+            self._write_node_update(tx, update)
 
-    def _put_node(self, tx: Tx, update: NodeUpdate) -> None:
+    def _write_node_update(self, tx: Tx, update: NodeUpdate) -> None:
         node = tx.get(Node, update.node_id)
         if node is None:
             return
@@ -79,7 +79,7 @@ class ApplyUpdates(Value, frozen=True):
         description = update.description or node.description
         tx.update(replace(node, status=status, description=description))
 
-    def _put_status(self, tx: Tx, task_id: str, status: TaskStatus) -> None:
+    def _write_task_status(self, tx: Tx, task_id: str, status: TaskStatus) -> None:
         task = tx.get(Task, task_id)
         if task is None or task.status.state > status.state:
             return
@@ -91,8 +91,8 @@ class ApplyUpdates(Value, frozen=True):
         tx.update(replace(task, status=applied))
 
 
-def mark_unknown(node_ids: Sequence[str], tx: Tx) -> None:
-    """Set nodes that aren't DOWN to UNKNOWN, because a new leader doesn't know which are alive."""
+def mark_nodes_unknown(node_ids: Sequence[str], tx: Tx) -> None:
+    """Set nodes that aren't DOWN to UNKNOWN, because a new leader has no heartbeats from them."""
     for node_id in node_ids:
         node = tx.get(Node, node_id)
         if node is None or node.status.state == NodeState.DOWN:
@@ -101,8 +101,8 @@ def mark_unknown(node_ids: Sequence[str], tx: Tx) -> None:
         tx.update(replace(node, status=status))
 
 
-def mark_orphaned(task_ids: Sequence[str], tx: Tx) -> None:
-    """Mark the tasks of a node as ORPHANED that has been down for a day."""
+def mark_tasks_orphaned(task_ids: Sequence[str], tx: Tx) -> None:
+    """Mark the given tasks as ORPHANED, after their node has been down for 24 hours."""
     # a task may have ended meanwhile
     for task_id in task_ids:
         task = tx.get(Task, task_id)
@@ -111,12 +111,13 @@ def mark_orphaned(task_ids: Sequence[str], tx: Tx) -> None:
             tx.update(replace(task, status=status))
 
 
-def apply_releases(released: Sequence[tuple[str, str]], tx: Tx) -> None:
-    """Let plugins unpublish cluster volumes that nodes have released: (volume id, node id).
+def apply_volume_releases(releases: Sequence[tuple[str, str]], tx: Tx) -> None:
+    """Set volume publications to PENDING_UNPUBLISH after their nodes have released the volumes.
 
-    Repeated reports have no effect. In Swarm they may undo decisions made meanwhile.
+    `releases` contains (volume id, node id) pairs. Repeated reports have no effect. In Swarm they
+    may undo decisions made meanwhile.
     """
-    for volume_id, node_id in released:
+    for volume_id, node_id in releases:
         volume = tx.get(Volume, volume_id)
         if volume is not None:
             publications = tuple(
@@ -131,7 +132,7 @@ def apply_releases(released: Sequence[tuple[str, str]], tx: Tx) -> None:
 
 @dataclass(slots=True, eq=False, repr=False)
 class UpdateBatcher:
-    """Reports that wait for the next flush."""
+    """Buffers task, node and volume status reports, and writes them to the store in batches."""
 
     _store: Store
     _out: Outbox
@@ -139,71 +140,77 @@ class UpdateBatcher:
     _node_name: str
     """This manager's own name."""
     _on_nodes_written: Callable[[tuple[NodeUpdate, ...]], None]
-    _beat_start: Instant
+    _interval_start: Instant
     _statuses: dict[str, TaskStatus] = field(default_factory=dict)
     _nodes: dict[str, NodeUpdate] = field(default_factory=dict)
     _released: dict[tuple[str, str], None] = field(default_factory=dict)
-    _armed: bool = False
+    _timer_is_set: bool = False
     _outstanding: int = 0
     """Writes of the last flush that are not committed yet."""
 
-    def put_statuses(self, statuses: Sequence[tuple[str, TaskStatus]]) -> None:
+    def add_task_statuses(self, statuses: Sequence[tuple[str, TaskStatus]]) -> None:
         self._statuses.update(statuses)
         self._schedule_flush()
 
-    def put_node(self, update: NodeUpdate) -> None:
-        """Add a node change. A waiting description is kept if the new change has none."""
+    def add_node_update(self, update: NodeUpdate) -> None:
+        """Buffer a node update. If it has no description, the buffered description is kept."""
         waiting = self._nodes.get(update.node_id)
         if update.description is None and waiting is not None:
             update = replace(update, description=waiting.description)
         self._nodes[update.node_id] = update
         self._schedule_flush()
 
-    def put_released(self, node_id: str, volumes: Sequence[str]) -> None:
+    def add_released_volumes(self, node_id: str, volumes: Sequence[str]) -> None:
         """Add cluster volumes that a node has released."""
         self._released.update({(volume, node_id): None for volume in volumes})
         self._schedule_flush()
 
     def flush(self) -> None:
-        """Write everything that waits, unless the last flush is still in progress."""
-        self._armed = False
-        if self._outstanding or not self._waiting:
+        """Write all pending reports, unless the previous flush is still in progress."""
+        self._timer_is_set = False
+        if self._outstanding or not self._has_pending_updates:
             return
-        applied_by = self._applied_by()
+        applied_by = self._get_own_node_id()
         writes: list[Write] = [
-            *(ApplyUpdates(run, (), applied_by) for run in chunks([*self._statuses.items()])),
-            *(ApplyUpdates((), run, applied_by) for run in chunks([*self._nodes.values()])),
             *(
-                NamedWrite("dispatcher.volumes", partial(apply_releases, run))
-                for run in chunks([*self._released])
+                StatusUpdatesWrite(chunk, (), applied_by)
+                for chunk in split_into_chunks([*self._statuses.items()])
+            ),
+            *(
+                StatusUpdatesWrite((), chunk, applied_by)
+                for chunk in split_into_chunks([*self._nodes.values()])
+            ),
+            *(
+                NamedWrite("dispatcher.volumes", partial(apply_volume_releases, chunk))
+                for chunk in split_into_chunks([*self._released])
             ),
         ]
-        self._clear()
+        self._clear_pending_updates()
         self._outstanding = len(writes)
         for write in writes:
             self._store.update(write, self)
 
     def on_outcome(self, write: Write, outcome: Outcome) -> None:
-        """Count a finished write, and start the timer after the last one."""
+        """Handle a completed write. After the last write of a flush, schedule the next flush."""
         self._outstanding -= 1
-        if outcome.error is None and isinstance(write, ApplyUpdates) and write.nodes:
+        if outcome.error is None and isinstance(write, StatusUpdatesWrite) and write.nodes:
             self._on_nodes_written(write.nodes)
         if not self._outstanding:
-            self._beat_start = self._out.now.mono
-            if self._waiting:
+            self._interval_start = self._out.now.mono
+            if self._has_pending_updates:
                 self._schedule_flush()
 
     def stop(self) -> None:
-        self._clear()
-        if self._armed:
-            self._armed = False
+        self._clear_pending_updates()
+        if self._timer_is_set:
+            self._timer_is_set = False
             self._out.cancel_timer(self._key)
 
     @property
-    def _waiting(self) -> bool:
+    def _has_pending_updates(self) -> bool:
         return bool(self._statuses or self._nodes or self._released)
 
-    def _clear(self) -> None:
+    def _clear_pending_updates(self) -> None:
         self._statuses.clear()
         self._nodes.clear()
         self._released.clear()
@@ -213,11 +220,11 @@ class UpdateBatcher:
             return
         if len(self._statuses) >= STATUS_BATCH_ITEMS or len(self._nodes) >= STATUS_BATCH_ITEMS:
             self.flush()
-        elif not self._armed:
-            self._armed = True
-            since = (self._out.now.mono - self._beat_start) % STATUS_BATCH_INTERVAL
+        elif not self._timer_is_set:
+            self._timer_is_set = True
+            since = (self._out.now.mono - self._interval_start) % STATUS_BATCH_INTERVAL
             self._out.set_timer(self._key, STATUS_BATCH_INTERVAL - since)
 
-    def _applied_by(self) -> str:
+    def _get_own_node_id(self) -> str:
         nodes = self._store.find(Node, by_name(self._node_name))
         return nodes[0].id if nodes else ""

@@ -8,7 +8,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.work_queue import Batch, Leadership, StagedLoop
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.objects import Node, Service, Task, TaskState, Volume
-from simswarm.swarm.model.resources import consume, has_resource, reserves_nothing
+from simswarm.swarm.model.resources import consume, contains_assigned_resource, reserves_nothing
 from simswarm.swarm.model.specs import Availability, Resources
 from simswarm.swarm.model.versions import Rules
 from simswarm.swarm.store import Change, Tx, Updated, by_node
@@ -24,7 +24,7 @@ class ConstraintEnforcer(StagedLoop):
     Runs for all nodes at start, and for each node that changes. A rejected task gets the observed
     state REJECTED, so that its orchestrator replaces it on another node.
 
-    Quirks of Docker 20.10 that are reproduced (`model/versions.py` says until which version):
+    Quirks of Docker 20.10 that are reproduced (`model/versions.py` lists the affected versions):
     finished tasks are checked, too; the check of assigned generic resources is inverted (it
     rejects a task whose resources the node *still* has) and ends the pass over the node.
 
@@ -32,8 +32,8 @@ class ConstraintEnforcer(StagedLoop):
         I1. Only nodes with availability ACTIVE are checked.
         I2. A rejected task doesn't count against the resources left for the others.
 
-    Source: swarmkit manager/orchestrator/constraintenforcer/constraint_enforcer.go. Not here:
-    replacing the tasks (`restart`).
+    Source: swarmkit manager/orchestrator/constraintenforcer/constraint_enforcer.go.
+    Rejected tasks are replaced in `restart.py`.
     """
 
     owner = "enforcer"
@@ -48,30 +48,30 @@ class ConstraintEnforcer(StagedLoop):
     def start(self) -> None:
         for node in self._store.find(Node):
             self._nodes[node.id] = None
-        self._queue_work()
+        self._queue_enforcement()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
             if type(change.object) is Node and type(change) is Updated:
                 self._nodes[change.object.id] = None
-        self._queue_work()
+        self._queue_enforcement()
 
     def perform(self, stage: str, batch: Batch) -> None:
-        self._reject(batch)
+        self._reject_tasks(batch)
         for node_id in batch.take(self._nodes):
             node = batch.tx.get(Node, node_id)
             if node is not None and node.spec.availability == Availability.ACTIVE:
-                self._tasks.update(dict.fromkeys(tasks_to_reject(batch.tx, node, self._rules)))
-                self._reject(batch)
+                self._tasks.update(dict.fromkeys(find_tasks_to_reject(batch.tx, node, self._rules)))
+                self._reject_tasks(batch)
 
-    def finished(self, stage: str) -> None:
-        self._queue_work()
+    def on_stage_finished(self, stage: str) -> None:
+        self._queue_enforcement()
 
-    def _queue_work(self) -> None:
+    def _queue_enforcement(self) -> None:
         if self._nodes or self._tasks:
             self.add(ENFORCE)
 
-    def _reject(self, batch: Batch) -> None:
+    def _reject_tasks(self, batch: Batch) -> None:
         for task_id in batch.take(self._tasks):
             task = batch.tx.get(Task, task_id)
             if task is None or task.desired_state > TaskState.COMPLETE:
@@ -86,10 +86,10 @@ class ConstraintEnforcer(StagedLoop):
             batch.tx.update(replace(task, status=status))
 
 
-def tasks_to_reject(tx: Tx, node: Node, rules: Rules) -> list[str]:
+def find_tasks_to_reject(tx: Tx, node: Node, rules: Rules) -> list[str]:
     """Return the ids of tasks that the node may no longer run."""
-    found: list[str] = []
-    left = Resources() if node.description is None else node.description.resources
+    rejected: list[str] = []
+    available = Resources() if node.description is None else node.description.resources
     for task in tx.find(Task, by_node(node.id)):
         if not TaskState.ASSIGNED <= task.desired_state <= TaskState.COMPLETE:
             continue
@@ -98,33 +98,40 @@ def tasks_to_reject(tx: Tx, node: Node, rules: Rules) -> list[str]:
         service = tx.get(Service, task.service_id)
         placement = task.spec.placement if service is None else service.spec.task.placement
         if not satisfies(placement.constraints, node):
-            found.append(task.id)
+            rejected.append(task.id)
             continue
         reserves = not reserves_nothing(task.spec)
-        wanted = task.spec.reservations if reserves else Resources()
-        if wanted.memory_bytes > left.memory_bytes or wanted.nano_cpus > left.nano_cpus:
-            found.append(task.id)
+        reserved = task.spec.reservations if reserves else Resources()
+        if (
+            reserved.memory_bytes > available.memory_bytes
+            or reserved.nano_cpus > available.nano_cpus
+        ):
+            rejected.append(task.id)
             continue
         # newer versions check all tasks with generic resources, also those without other
         # reservations
-        if (reserves or rules.enforcer_accepts_assigned_resources) and _lacks(task, left, rules):
-            found.append(task.id)
+        if (reserves or rules.enforcer_accepts_assigned_resources) and _has_lost_generic_resources(
+            task, available, rules
+        ):
+            rejected.append(task.id)
             break
-        left = Resources(
-            left.nano_cpus - wanted.nano_cpus,
-            left.memory_bytes - wanted.memory_bytes,
-            consume(left.generic, task.generic),
+        available = Resources(
+            available.nano_cpus - reserved.nano_cpus,
+            available.memory_bytes - reserved.memory_bytes,
+            consume(available.generic, task.generic),
         )
-    return found
+    return rejected
 
 
-def _lacks(task: Task, left: Resources, rules: Rules) -> bool:
-    """True if the node is considered to have lost the task's generic resources."""
+def _has_lost_generic_resources(task: Task, available: Resources, rules: Rules) -> bool:
+    """Return True if the node is considered to have lost the task's generic resources."""
     checks = (
-        has_resource(piece, left.generic, enough=rules.accept_larger_counts)
-        for piece in task.generic
+        contains_assigned_resource(resource, available.generic, enough=rules.accept_larger_counts)
+        for resource in task.generic
     )
-    return not all(checks) if rules.enforcer_accepts_assigned_resources else any(checks)
+    if rules.enforcer_accepts_assigned_resources:
+        return not all(checks)
+    return any(checks)  # Docker 20.10 inverts the check; see `ConstraintEnforcer`.
 
 
 VOLUME_MESSAGE = "task rejected by volume enforcer"
@@ -137,8 +144,8 @@ class VolumeEnforcer(StagedLoop):
     They get the observed state REJECTED. The orchestrator then replaces them, and the scheduler
     assigns another volume.
 
-    Source: swarmkit manager/orchestrator/volumeenforcer/volume_enforcer.go. Not here:
-    unpublishing the volume from its nodes (`scheduler`).
+    Source: swarmkit manager/orchestrator/volumeenforcer/volume_enforcer.go.
+    The scheduler unpublishes the volume from its nodes.
     """
 
     owner = "volumeenforcer"
@@ -160,7 +167,7 @@ class VolumeEnforcer(StagedLoop):
     def perform(self, stage: str, batch: Batch) -> None:
         for id in batch.take(self._tasks):
             task = batch.tx.get(Task, id)
-            if task is not None and _is_live(task):
+            if task is not None and _is_task_live(task):
                 status = replace(
                     task.status,
                     state=TaskState.REJECTED,
@@ -169,7 +176,7 @@ class VolumeEnforcer(StagedLoop):
                 )
                 batch.tx.update(replace(task, status=status))
 
-    def finished(self, stage: str) -> None:
+    def on_stage_finished(self, stage: str) -> None:
         if self._tasks:
             self.add(ENFORCE)
 
@@ -178,11 +185,11 @@ class VolumeEnforcer(StagedLoop):
             return
         # a task may also wait for the volume on a node from which it was unpublished
         for task in self._store.find(Task):
-            if _is_live(task) and any(attached.id == volume.id for attached in task.volumes):
+            if _is_task_live(task) and any(attached.id == volume.id for attached in task.volumes):
                 self._tasks[task.id] = None
         if self._tasks:
             self.add(ENFORCE)
 
 
-def _is_live(task: Task) -> bool:
+def _is_task_live(task: Task) -> bool:
     return task.desired_state <= TaskState.COMPLETE and task.status.state < TaskState.COMPLETE

@@ -20,12 +20,12 @@ Quirks of Docker 20.10 that are reproduced:
       reconciled; an unfinished task of a removed node is replaced by one for the same node, which
       stays pending.
     - Removing a job leaves its tasks as they are.
-    - The loop is not stopped when leadership is lost. A manager that leads again runs one more each
-      time, and every job is done once per loop (moby/moby#53632).
+    - The loop is not stopped when leadership is lost. A manager that leads again starts another
+      loop each time, and every job runs once per loop (moby/moby#53632).
 
 Source: swarmkit manager/orchestrator/jobs (orchestrator.go, replicated/reconciler.go,
 global/reconciler.go; bump_20.10).
-Not here: restart policies (`restart`).
+Restart policies are implemented in `restart.py`.
 """
 
 from __future__ import annotations
@@ -35,10 +35,15 @@ from collections.abc import Sequence
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.reconciler import (
     RESTART_CHANGES,
+    ReconcileTarget,
     ServiceOrchestrator,
-    Subject,
 )
-from simswarm.swarm.manager.orchestrator.tasks import free_numbers, is_job, is_valid_node, new_task
+from simswarm.swarm.manager.orchestrator.tasks import (
+    can_node_keep_tasks,
+    find_free_slot_numbers,
+    is_job,
+    new_task,
+)
 from simswarm.swarm.manager.scheduler.nodeinfo import is_ready_and_active
 from simswarm.swarm.manager.work_queue import Batch, Leadership
 from simswarm.swarm.model.constraints import satisfies
@@ -46,7 +51,7 @@ from simswarm.swarm.model.objects import Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob
 from simswarm.swarm.store import Change, Created, Deleted, by_service
 
-_UNSIGNED = 1 << 64
+_UINT64_MODULUS = 1 << 64
 
 
 class JobsOrchestrator(ServiceOrchestrator):
@@ -57,11 +62,12 @@ class JobsOrchestrator(ServiceOrchestrator):
     def __init__(self, leadership: Leadership) -> None:
         super().__init__(leadership)
         self._loops = 1 + leadership.led_before
-        """This one, and those of earlier terms that still run (see the quirks above)."""
+        """The number of running job loops, including those leaked in earlier terms (a Swarm quirk).
+        """
         self._marked_twice: dict[str, None] = {}
         """Services that were marked again before they were reconciled."""
 
-    def owns(self, service: Service | None) -> bool:
+    def is_responsible_for(self, service: Service | None) -> bool:
         return is_job(service)
 
     def check_task(self, task: Task) -> None:
@@ -69,10 +75,10 @@ class JobsOrchestrator(ServiceOrchestrator):
         service = self._store.get(Service, task.service_id)
         if service is None or not isinstance(service.spec.mode, GlobalJob):
             return
-        if task.desired_state <= TaskState.COMPLETE and not is_valid_node(
+        if task.desired_state <= TaskState.COMPLETE and not can_node_keep_tasks(
             self._store.get(Node, task.node_id)
         ):
-            self.removals.set_desired_later(task.id, TaskState.SHUTDOWN)
+            self.removals.defer_desired_state(task.id, TaskState.SHUTDOWN)
 
     # ── called within a write ────────────────────────────────────────────────────────────────
 
@@ -84,16 +90,17 @@ class JobsOrchestrator(ServiceOrchestrator):
         if is_job(service) and task.desired_state <= TaskState.RUNNING:
             self.restarts.restart(batch.tx, service, task)
 
-    def reconcile(self, batch: Batch, subject: Subject) -> bool:
-        """Create, restart and remove tasks of a job. False: call again."""
-        done = self._reconcile_job(batch, subject)
-        if done and subject[1] in self._marked_twice:
-            del self._marked_twice[subject[1]]
+    def reconcile(self, batch: Batch, target: ReconcileTarget) -> bool:
+        """Create, restart and remove the tasks of a job. Return False if another pass is needed."""
+        done = self._reconcile_job(batch, target)
+        _, service_id = target
+        if done and service_id in self._marked_twice:
+            del self._marked_twice[service_id]
             return False
         return done
 
-    def _reconcile_job(self, batch: Batch, subject: Subject) -> bool:
-        service = batch.tx.get(Service, subject[1])
+    def _reconcile_job(self, batch: Batch, target: ReconcileTarget) -> bool:
+        service = batch.tx.get(Service, target[1])
         if service is None or service.job is None:
             return True
         tasks = [
@@ -111,67 +118,72 @@ class JobsOrchestrator(ServiceOrchestrator):
     def _reconcile_replicated(
         self, batch: Batch, service: Service, mode: ReplicatedJob, tasks: Sequence[Task]
     ) -> bool:
-        current, others = _split_by_iteration(service, tasks)
+        current, outdated = _split_by_iteration(service, tasks)
         complete = [task for task in current if task.status.state == TaskState.COMPLETE]
         running = [
             task
             for task in current
             if task.status.state != TaskState.COMPLETE and task.desired_state <= TaskState.COMPLETE
         ]
-        missing = to_create(mode, len(complete), len(running))
+        missing = count_tasks_to_create(mode, len(complete), len(running))
         if missing is None:
             return True
         taken = [task.slot for task in (*complete, *running)]
-        for slot in free_numbers(taken, missing, first=0):
+        for slot in find_free_slot_numbers(taken, missing, first=0):
             # there are as many slots as completions; if none is free, Swarm uses the first one
             number = slot if slot < mode.total_completions else 0
-            if not self._create(batch, service, slot=number):
+            if not self._create_tasks(batch, service, slot=number):
                 return False
-        if not self._restart_ended(batch, service, running):
+        if not self._restart_failed_tasks(batch, service, running):
             return False
-        for task in others:
+        for task in outdated:
             if task.status.state <= TaskState.RUNNING:
-                self.removals.set_desired(batch, task.id, TaskState.REMOVE)
+                self.removals.set_desired_state(batch, task.id, TaskState.REMOVE)
         return True
 
     def _reconcile_global(self, batch: Batch, service: Service, tasks: Sequence[Task]) -> bool:
-        current, others = _split_by_iteration(service, tasks)
-        wanted = [task for task in current if task.desired_state <= TaskState.COMPLETE]
-        on_nodes = {task.node_id: task for task in wanted}
+        current, outdated = _split_by_iteration(service, tasks)
+        active = [task for task in current if task.desired_state <= TaskState.COMPLETE]
+        tasks_by_node = {task.node_id: task for task in active}
         invalid_nodes: list[Node] = []
         for node in batch.tx.find(Node):
             if not satisfies(service.spec.task.placement.constraints, node):
                 continue
-            if not is_valid_node(node):
+            if not can_node_keep_tasks(node):
                 invalid_nodes.append(node)
-            elif not is_ready_and_active(node) or node.id in on_nodes:
+            elif not is_ready_and_active(node) or node.id in tasks_by_node:
                 continue
-            elif not self._create(batch, service, node_id=node.id):
+            elif not self._create_tasks(batch, service, node_id=node.id):
                 return False
-        if not self._restart_ended(batch, service, wanted):
+        if not self._restart_failed_tasks(batch, service, active):
             return False
-        for task in others:
-            self.removals.set_desired(batch, task.id, TaskState.REMOVE)
+        for task in outdated:
+            self.removals.set_desired_state(batch, task.id, TaskState.REMOVE)
         for node in invalid_nodes:
-            assigned = on_nodes.get(node.id)
+            assigned = tasks_by_node.get(node.id)
             if assigned is not None and assigned.status.state <= TaskState.RUNNING:
-                self.removals.set_desired(batch, assigned.id, TaskState.SHUTDOWN)
+                self.removals.set_desired_state(batch, assigned.id, TaskState.SHUTDOWN)
         return True
 
-    def _create(self, batch: Batch, service: Service, *, slot: int = 0, node_id: str = "") -> bool:
-        """Create one task for each loop. False: the batch is full."""
-        if not batch.takes(self._loops):
+    def _create_tasks(
+        self, batch: Batch, service: Service, *, slot: int = 0, node_id: str = ""
+    ) -> bool:
+        """Create a job task for a slot or node. Return False if the batch is full.
+
+        If several job loops are running (`_loops`), each creates its own task.
+        """
+        if not batch.can_fit(self._loops):
             return False
         for _ in range(self._loops):
-            made = new_task(batch.tx, service, self._entropy, slot=slot, node_id=node_id)
-            batch.tx.create(replace(made, desired_state=TaskState.COMPLETE))
+            task = new_task(batch.tx, service, self._entropy, slot=slot, node_id=node_id)
+            batch.tx.create(replace(task, desired_state=TaskState.COMPLETE))
         return True
 
-    def _restart_ended(self, batch: Batch, service: Service, tasks: Sequence[Task]) -> bool:
-        """Restart tasks that have failed. False: the batch is full."""
+    def _restart_failed_tasks(self, batch: Batch, service: Service, tasks: Sequence[Task]) -> bool:
+        """Restart the tasks that have failed. Return False if the batch is full."""
         for task in tasks:
             if task.status.state > TaskState.COMPLETE:
-                if not batch.takes(RESTART_CHANGES):
+                if not batch.can_fit(RESTART_CHANGES):
                     return False
                 self.restarts.restart(batch.tx, service, task)
         return True
@@ -188,40 +200,39 @@ class JobsOrchestrator(ServiceOrchestrator):
         if task.desired_state <= TaskState.COMPLETE <= task.status.state:
             service = self._store.get(Service, task.service_id)
             if service is not None and is_job(service):
-                self._mark(service)
+                self._queue_job(service)
 
-    def _on_service(self, service: Service, *, gone: bool) -> None:
-        if not gone:
-            self._mark(service)
+    def _on_service(self, service: Service, *, deleted: bool) -> None:
+        if not deleted:
+            self._queue_job(service)
         elif self._rules.remove_tasks_of_removed_jobs:
             self._marked_twice.pop(service.id, None)
             self.on_service_deleted(service)
 
-    def _mark(self, service: Service) -> None:
-        """Mark a job for reconciling, twice if it is marked already.
+    def _queue_job(self, service: Service) -> None:
+        """Queue a job for reconciliation, or for a second pass if it is already queued.
 
-        Swarm reconciles once per event. The second pass finds failed tasks shut down that the first
-        one did not restart, and fills their slots again.
+        Swarm reconciles once per event. The second pass refills the slots of failed tasks that the
+        first pass shut down without restarting them.
         """
         if (Service, service.id) in self.to_reconcile:
             self._marked_twice[service.id] = None
         self.to_reconcile[Service, service.id] = None
 
 
-def to_create(mode: ReplicatedJob, complete: int, running: int) -> int | None:
-    """Return how many tasks to create for a replicated job now.
+def count_tasks_to_create(mode: ReplicatedJob, complete: int, running: int) -> int | None:
+    """Return the number of tasks to create for a replicated job now.
 
-    None where Swarm's unsigned arithmetic would underflow: it then does nothing at all.
+    Return None if Swarm's unsigned arithmetic would underflow; Swarm then skips the reconciliation.
     """
-    possible = (mode.max_concurrent - running) % _UNSIGNED
-    needed = (mode.total_completions - complete - running) % _UNSIGNED
+    possible = (mode.max_concurrent - running) % _UINT64_MODULUS
+    needed = (mode.total_completions - complete - running) % _UINT64_MODULUS
     missing = min(possible, needed)
     return None if missing > mode.total_completions else missing
 
 
 def _split_by_iteration(service: Service, tasks: Sequence[Task]) -> tuple[list[Task], list[Task]]:
-    """Return the tasks of the current iteration, and those of others that are not being removed
-    yet."""
+    """Return the current iteration's tasks, and other tasks not yet marked for removal."""
     assert service.job is not None
     current = [task for task in tasks if task.job_iteration == service.job.iteration]
     others = [

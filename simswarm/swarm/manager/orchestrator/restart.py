@@ -1,7 +1,7 @@
 """Replaces ended tasks according to the restart policy, and delays the start of replacements.
 
 A replacement is created at once with desired state READY, so that its agent can pull the image. Its
-desired state becomes RUNNING when the restart delay is over *and* the old task has stopped:
+desired state becomes RUNNING when the restart delay has expired *and* the old task has stopped:
 
     begin ──> restart delay ──> old task stops ──> due ──> stage `start` ──> RUNNING
                  (timer)        (or its node is down or deleted,
@@ -17,9 +17,9 @@ Invariants:
     I3. Starting a task never lowers its desired state.
 
 Source: swarmkit manager/orchestrator/restart/restart.go (Restart, DelayStart, StartNow,
-UpdatableTasksInSlot, shouldRestart, RecordRestartHistory, ClearServiceHistory). Orders and delays
-were recorded on Docker 20.10.24.
-Not here: who calls (`replicated`, `global_services`, `jobs`, `updates`).
+UpdatableTasksInSlot, shouldRestart, RecordRestartHistory, ClearServiceHistory). Event order and
+delays were recorded on Docker 20.10.24.
+The callers are `replicated`, `global_services`, `jobs` and `updates`.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import (
     Slot,
     SlotKey,
-    by_age,
-    has_node,
+    build_replacement_task,
+    get_status_time,
+    has_node_bound_tasks,
     is_job,
-    new_replacement,
     restart_delay,
-    status_time,
+    sort_by_age,
 )
 from simswarm.swarm.manager.work_queue import Batch
 from simswarm.swarm.model.defaults import OLD_TASK_TIMEOUT
@@ -51,7 +51,7 @@ OLD_TASK = "old-task"
 
 
 class SlotHistory:
-    """Restarts of one slot with one spec version."""
+    """The restart count and restart times of one slot, for one spec version."""
 
     def __init__(self, version: int) -> None:
         self.version = version
@@ -78,7 +78,7 @@ class RestartHistory:
         self._services: dict[str, dict[SlotKey, SlotHistory]] = {}
 
     def record(self, key: SlotKey, replacement: Task) -> None:
-        """Count a restart: `replacement` was created in this slot."""
+        """Record a restart in a slot's history. `replacement` is the newly created task."""
         policy = replacement.spec.restart
         if policy is None or policy.max_attempts == 0:
             return
@@ -95,8 +95,10 @@ class RestartHistory:
         self._services.pop(service_id, None)
 
     def should_restart(self, key: SlotKey, task: Task, is_job: bool = False) -> bool:
-        """True if the restart policy asks to replace an ended task. Completed tasks of jobs never
-        are."""
+        """Return True if the restart policy requires a replacement for a terminated task.
+
+        A job's completed tasks are never replaced.
+        """
         policy = task.spec.restart
         if is_job and task.status.state == TaskState.COMPLETE:
             return False
@@ -120,7 +122,7 @@ class RestartHistory:
             return history.restarts < policy.max_attempts
         if not history.times:
             return True
-        ended = status_time(task)
+        ended = get_status_time(task)
         if not ended:
             return history.restarts < policy.max_attempts
         while history.times and history.times[0] <= ended - policy.window:
@@ -140,11 +142,12 @@ class PendingStart:
         """The task that must stop first; empty if there is none or it has stopped."""
         self.node_id = "" if old is None else old.node_id
         self.restart_after = False
-        """The task has ended already and must be restarted after its start."""
+        """True if the task has already terminated and must be restarted once its start is written.
+        """
 
 
 class RestartSupervisor:
-    """Restarts and delayed starts of one orchestrator."""
+    """Replaces terminated tasks for one orchestrator, and delays the start of the replacements."""
 
     def __init__(self, out: Outbox, entropy: Entropy, key: Callable[[str], TimerKey]) -> None:
         self._out = out
@@ -166,19 +169,27 @@ class RestartSupervisor:
         if pending is not None:
             pending.restart_after = True
             return
-        assert task.desired_state <= TaskState.COMPLETE, "it was replaced already"
+        assert task.desired_state <= TaskState.COMPLETE, (
+            "cannot restart a task that is already marked for shutdown or removal"
+        )
         task = tx.update(replace(task, desired_state=TaskState.SHUTDOWN))
-        if not self.history.should_restart(lookup_key(service, task), task, is_job(service)):
+        if not self.history.should_restart(
+            get_restart_lookup_key(service, task), task, is_job(service)
+        ):
             return
         node = tx.get(Node, task.node_id)
-        made = new_replacement(tx, service, self._entropy, task)
-        self.history.record(slot_key(service, made), made)
+        replacement = build_replacement_task(tx, service, self._entropy, task)
+        self.history.record(get_slot_key(service, replacement), replacement)
         drained = node is not None and node.spec.availability == Availability.DRAIN
         node_is_down = node is not None and node.status.state == NodeState.DOWN
-        waits = not node_is_down and task.status.state <= TaskState.RUNNING
-        self.begin(task if waits else None, made.id, 0 if drained else restart_delay(task))
+        must_wait_for_stop = not node_is_down and task.status.state <= TaskState.RUNNING
+        self.schedule_start(
+            task if must_wait_for_stop else None,
+            replacement.id,
+            0 if drained else restart_delay(task),
+        )
 
-    def updatable(self, tasks: Sequence[Task], service: Service) -> Slot:
+    def list_updatable_tasks(self, tasks: Sequence[Task], service: Service) -> Slot:
         """Return the tasks of a slot that an update has to consider; none if the slot is dead.
 
         These are the tasks that should run. If there is none, it is the newest one, provided that
@@ -190,67 +201,67 @@ class RestartSupervisor:
         status = service.update_status
         if status is not None and status.state == UpdateState.ROLLBACK_STARTED:
             return ()
-        newest = by_age(tasks)[-1]
-        if self.history.should_restart(slot_key(service, newest), newest):
+        newest = sort_by_age(tasks)[-1]
+        if self.history.should_restart(get_slot_key(service, newest), newest):
             return ()
         return (newest,)
 
-    def start_due(self, batch: Batch) -> list[str]:
-        """Start due tasks, as far as the batch has room. Returns their ids."""
+    def start_due_tasks(self, batch: Batch) -> list[str]:
+        """Start tasks that are due until the batch is full, and return their ids."""
         started: list[str] = []
         for task_id in batch.take(self.due):
-            start_now(batch.tx, task_id)
+            start_task_now(batch.tx, task_id)
             started.append(task_id)
         return started
 
     # ── delayed starts ───────────────────────────────────────────────────────────────────────
 
-    def begin(self, old: Task | None, new_id: str, delay: Duration) -> None:
+    def schedule_start(self, old: Task | None, new_id: str, delay: Duration) -> None:
         """Start a task after `delay`, and after `old` has stopped (if given and still running)."""
         if old is not None and old.status.state > TaskState.RUNNING:
             old = None
-        earlier = self._forget(new_id)
+        earlier = self._remove_pending_start(new_id)
         pending = self._pending[new_id] = PendingStart(old)
         if earlier is not None:
             pending.restart_after = earlier.restart_after
         if old is not None:
             self._by_old.setdefault(old.id, {})[new_id] = None
             self._by_node.setdefault(old.node_id, {})[new_id] = None
-            self._out.set_timer(self._key(OLD_TASK, new_id), OLD_TASK_TIMEOUT)
+            self._out.set_timer(self._make_timer_key(OLD_TASK, new_id), OLD_TASK_TIMEOUT)
         if delay > 0:
-            self._out.set_timer(self._key(DELAY, new_id), delay)
+            self._out.set_timer(self._make_timer_key(DELAY, new_id), delay)
         else:
             pending.delayed = False
         self._start_if_ready(new_id)
 
-    def finish_start(self, task_id: str) -> bool:
+    def on_start_committed(self, task_id: str) -> bool:
         """Clear the pending start of a task once the start is committed.
 
-        True if the task has ended in the meantime and must be restarted now.
+        Return True if the task has ended in the meantime and must be restarted now.
         """
-        pending = self._forget(task_id)
+        pending = self._remove_pending_start(task_id)
         return pending is not None and pending.restart_after
 
     def cancel(self, task_id: str) -> None:
-        self._forget(task_id)
+        self._remove_pending_start(task_id)
 
     def is_pending(self, task_id: str) -> bool:
         return task_id in self._pending
 
     def on_task(self, task: Task) -> None:
-        """Continue starts that waited for the end of this task."""
+        """Resume the pending starts that were waiting for this task to stop."""
         if task.id in self._by_old and task.status.state > TaskState.RUNNING:
             for new_id in list(self._by_old[task.id]):
                 self._stop_waiting(new_id)
 
-    def on_node(self, node: Node, *, gone: bool = False) -> None:
-        """Continue starts that waited for a task on this node, if the node is down or deleted."""
-        if (gone or node.status.state == NodeState.DOWN) and node.id in self._by_node:
+    def on_node(self, node: Node, *, deleted: bool = False) -> None:
+        """Unblock task starts that wait for an old task on a node that is down or deleted."""
+        if (deleted or node.status.state == NodeState.DOWN) and node.id in self._by_node:
             for new_id in list(self._by_node[node.id]):
                 self._stop_waiting(new_id)
 
     def on_timer(self, kind: str, task_id: str) -> None:
-        """Continue a start after its delay, or if the old task hasn't stopped within a minute."""
+        """Unblock a task's start when its restart delay or its wait for the old task ends."""
         pending = self._pending.get(task_id)
         if pending is None:
             return
@@ -262,9 +273,9 @@ class RestartSupervisor:
 
     def stop(self) -> None:
         for task_id in list(self._pending):
-            self._forget(task_id)
+            self._remove_pending_start(task_id)
 
-    def _key(self, kind: str, task_id: str) -> TimerKey:
+    def _make_timer_key(self, kind: str, task_id: str) -> TimerKey:
         return self._timer_key(f"{kind}:{task_id}")
 
     def _start_if_ready(self, task_id: str) -> None:
@@ -275,50 +286,50 @@ class RestartSupervisor:
     def _stop_waiting(self, task_id: str) -> None:
         pending = self._pending[task_id]
         if pending.old_id:
-            self._unlink(task_id, pending)
+            self._unlink_from_old_task(task_id, pending)
             self._start_if_ready(task_id)
 
-    def _unlink(self, task_id: str, pending: PendingStart) -> None:
+    def _unlink_from_old_task(self, task_id: str, pending: PendingStart) -> None:
         for index, key in ((self._by_old, pending.old_id), (self._by_node, pending.node_id)):
             del index[key][task_id]
             if not index[key]:
                 del index[key]
         pending.old_id = ""
-        self._out.cancel_timer(self._key(OLD_TASK, task_id))
+        self._out.cancel_timer(self._make_timer_key(OLD_TASK, task_id))
 
-    def _forget(self, task_id: str) -> PendingStart | None:
+    def _remove_pending_start(self, task_id: str) -> PendingStart | None:
         pending = self._pending.pop(task_id, None)
         if pending is not None:
             self.due.pop(task_id, None)
             if pending.old_id:
-                self._unlink(task_id, pending)
+                self._unlink_from_old_task(task_id, pending)
             if pending.delayed:
-                self._out.cancel_timer(self._key(DELAY, task_id))
+                self._out.cancel_timer(self._make_timer_key(DELAY, task_id))
         return pending
 
 
-def slot_key(service: Service, task: Task) -> SlotKey:
-    """Return the key under which restarts are counted: slot number, or node for global services."""
-    if has_node(service):
+def get_slot_key(service: Service, task: Task) -> SlotKey:
+    """Return the key for counting restarts: the slot number, or the node for global services."""
+    if has_node_bound_tasks(service):
         return service.id, 0, task.node_id
     return service.id, task.slot, ""
 
 
-def lookup_key(service: Service, task: Task) -> SlotKey:
+def get_restart_lookup_key(service: Service, task: Task) -> SlotKey:
     """Return the key under which restarts are looked up.
 
-    Same as `slot_key`, except for global jobs: Swarm omits the node there, and never finds their
-    history.
+    Same as `get_slot_key`, except for global jobs: Swarm omits the node there, and never finds
+    their history.
     """
     if isinstance(service.spec.mode, GlobalJob):
         return service.id, 0, ""
-    return slot_key(service, task)
+    return get_slot_key(service, task)
 
 
-def start_now(tx: Tx, task_id: str) -> None:
-    """Set a task's desired state to RUNNING (jobs: COMPLETE), if it exists and has a lower one."""
+def start_task_now(tx: Tx, task_id: str) -> None:
+    """Advance a task's desired state to RUNNING (COMPLETE for jobs), if it is not started yet."""
     task = tx.get(Task, task_id)
     if task is not None and task.desired_state < TaskState.RUNNING:
         job = is_job(tx.get(Service, task.service_id))
-        wanted = TaskState.COMPLETE if job else TaskState.RUNNING
-        tx.update(replace(task, desired_state=wanted))
+        desired_state = TaskState.COMPLETE if job else TaskState.RUNNING
+        tx.update(replace(task, desired_state=desired_state))

@@ -9,14 +9,14 @@ A *dead* slot holds only old tasks, and its number may be reused.
                         node C: 3 6     slots without a node or with several tasks are removed first
 
 Invariants:
-    I1. Scaling down to n keeps the first n of `keep_order`. The result depends on the tasks only,
-        not on the order in which they are listed.
+    I1. Scaling down to n keeps the first n of `sort_slots_by_priority`. The result depends on the
+        tasks only, not on the order in which they are listed.
 
 Source: swarmkit manager/orchestrator/task.go (NewTask, IsTaskDirty, InvalidNode, TasksByTimestamp),
 service.go, replicated/services.go (reconcile), slot.go (slotsByRunningState, slotsByIndex). Go's
 sort is not stable beyond 12 slots; this one always is.
-Not here: replacing tasks (`restart`), when an ended task keeps its slot
-(`RestartSupervisor.updatable`).
+Tasks are replaced in `restart.py`. `RestartSupervisor.list_updatable_tasks` decides whether a
+terminated task keeps its slot.
 """
 
 from __future__ import annotations
@@ -53,8 +53,7 @@ from simswarm.swarm.store import Tx
 def new_task(
     tx: Tx, service: Service, entropy: Entropy, *, slot: int = 0, node_id: str = ""
 ) -> Task:
-    """Build a NEW task from the service's current spec and the cluster's defaults, without storing
-    it."""
+    """Build a NEW task from the service's spec and the cluster defaults, without storing it."""
     return Task(
         id=new_id(entropy),
         spec=service.spec.task,
@@ -68,43 +67,43 @@ def new_task(
         endpoint=None if service.spec.endpoint is None else Endpoint(service.spec.endpoint),
         service_labels=service.spec.labels,
         job_iteration=None if service.job is None else service.job.iteration,
-        log_driver=service.spec.task.log_driver or _default_log_driver(tx),
+        log_driver=service.spec.task.log_driver or _get_default_log_driver(tx),
     )
 
 
-def new_replacement(tx: Tx, service: Service, entropy: Entropy, task: Task) -> Task:
-    """Create a task in the slot of another one, or on its node, with desired state READY."""
-    node_id = task.node_id if has_node(service) else ""
-    made = new_task(tx, service, entropy, slot=task.slot, node_id=node_id)
-    return tx.create(replace(made, desired_state=TaskState.READY))
+def build_replacement_task(tx: Tx, service: Service, entropy: Entropy, task: Task) -> Task:
+    """Create a task's replacement in the same slot or on the same node, in desired state READY."""
+    node_id = task.node_id if has_node_bound_tasks(service) else ""
+    replacement = new_task(tx, service, entropy, slot=task.slot, node_id=node_id)
+    return tx.create(replace(replacement, desired_state=TaskState.READY))
 
 
-def _default_log_driver(tx: Tx) -> str:
+def _get_default_log_driver(tx: Tx) -> str:
     return next((cluster.spec.log_driver for cluster in tx.find(Cluster)), "")
 
 
 def is_replicated(service: Service | None) -> bool:
-    """True if the service exists and is replicated."""
+    """Return True if the service exists and is replicated."""
     return service is not None and isinstance(service.spec.mode, Replicated)
 
 
 def is_global(service: Service | None) -> bool:
-    """True if the service exists and is global."""
+    """Return True if the service exists and is global."""
     return service is not None and isinstance(service.spec.mode, Global)
 
 
 def is_job(service: Service | None) -> bool:
-    """True if the service exists and is a job of either kind."""
+    """Return True if the service exists and is a replicated or global job."""
     return service is not None and isinstance(service.spec.mode, ReplicatedJob | GlobalJob)
 
 
-def has_node(service: Service) -> bool:
-    """True if each task of the service is created for a certain node (global services and jobs)."""
+def has_node_bound_tasks(service: Service) -> bool:
+    """Return True if the service's tasks are bound to nodes (global services and global jobs)."""
     return isinstance(service.spec.mode, Global | GlobalJob)
 
 
-def is_valid_node(node: Node | None) -> bool:
-    """True if tasks may stay on the node: it exists and is neither DOWN nor drained.
+def can_node_keep_tasks(node: Node | None) -> bool:
+    """Return True if tasks may stay on the node: it exists and is neither DOWN nor drained.
 
     Nodes that are UNKNOWN, DISCONNECTED or paused keep their tasks.
     """
@@ -116,81 +115,82 @@ def is_valid_node(node: Node | None) -> bool:
 
 
 def is_ended_or_lost(task: Task, node: Node | None) -> bool:
-    """True if the task has ended, or its node may no longer keep it.
+    """Return True if the task has terminated, or its node is down, drained or deleted.
 
-    `node`: the task's node; None if it is deleted or not assigned yet.
+    `node` is the task's node, or None if that node was deleted or the task is not assigned yet.
     """
     ended = task.status.state > TaskState.RUNNING
-    return ended or (task.node_id != "" and not is_valid_node(node))
+    return ended or (task.node_id != "" and not can_node_keep_tasks(node))
 
 
 def restart_delay(task: Task) -> Duration:
-    """Return how long the replacement of this task waits, according to the task's own spec."""
+    """Return the restart delay configured in the task's spec, or the default delay."""
     policy = task.spec.restart
     if policy is None or policy.delay is None:
         return RESTART_DELAY
     return policy.delay
 
 
-def status_time(task: Task) -> Instant:
-    """Return when a manager applied the task's status, or else the status's own timestamp.
+def get_status_time(task: Task) -> Instant:
+    """Return the wall-clock time at which a manager applied the task's status.
 
-    Wall clock; 0 if the status has no time.
+    Fall back to the status's own timestamp, which is 0 if it is unset.
     """
     if task.status.applied_at is not None:
         return task.status.applied_at
     return task.status.timestamp
 
 
-def by_age(tasks: Iterable[Task]) -> list[Task]:
+def sort_by_age(tasks: Iterable[Task]) -> list[Task]:
     """Sort tasks by the time of their status, oldest first, then by id."""
-    return sorted(tasks, key=_age)
+    return sorted(tasks, key=_age_sort_key)
 
 
-def has_version_of(service: Service, task: Task) -> bool:
-    """True if the task was created from the service's current spec version."""
+def has_current_spec_version(service: Service, task: Task) -> bool:
+    """Return True if the task was created from the service's current spec version."""
     return task.spec_version is not None and task.spec_version == service.spec_version
 
 
 def is_dirty(service: Service, task: Task, node: Node | None) -> bool:
-    """True if the task was created from another spec than the service has now.
+    """Return True if the task is outdated: its spec differs from the service's current spec.
 
     If only the placement has changed and the task's node satisfies the new one, the task is up to
     date.
     """
-    if has_version_of(service, task):
+    if has_current_spec_version(service, task):
         return False
-    wanted = service.spec.task
+    desired = service.spec.task
     if (
         node is not None
-        and _differs_in_placement_only(wanted, task.spec)
-        and satisfies(wanted.placement.constraints, node)
+        and _differs_in_placement_only(desired, task.spec)
+        and satisfies(desired.placement.constraints, node)
     ):
         return False
-    return wanted != task.spec or service.spec.endpoint != task.endpoint_spec
+    return desired != task.spec or service.spec.endpoint != task.endpoint_spec
 
 
-def _differs_in_placement_only(wanted: TaskSpec, actual: TaskSpec) -> bool:
-    if wanted.placement == actual.placement:
+def _differs_in_placement_only(desired: TaskSpec, actual: TaskSpec) -> bool:
+    if desired.placement == actual.placement:
         return False
-    return replace(wanted, placement=actual.placement) == actual
+    return replace(desired, placement=actual.placement) == actual
 
 
-def _age(task: Task) -> tuple[Instant, str]:
-    return status_time(task), task.id
+def _age_sort_key(task: Task) -> tuple[Instant, str]:
+    return get_status_time(task), task.id
 
 
 Key = TypeVar("Key", int, str)
 
 Slot: TypeAlias = tuple[Task, ...]
-"""The tasks of a live slot, in order of id. Never empty."""
+"""A non-empty collection of the tasks that occupy one replica slot, sorted by id."""
 
 SlotKey: TypeAlias = tuple[str, int, str]
-"""(service id, slot number, node id). The node is empty for replicated services, the number 0 for
-global ones."""
+"""The identifier of a replica slot: (service id, slot number, node id). Replicated services use an
+empty node id; global services use slot number 0.
+"""
 
 
-def group_by(key: Callable[[Task], Key], tasks: Iterable[Task]) -> dict[Key, list[Task]]:
+def group_tasks_by(key: Callable[[Task], Key], tasks: Iterable[Task]) -> dict[Key, list[Task]]:
     """Group tasks by slot number or node id, lowest first."""
     groups: dict[Key, list[Task]] = {}
     for task in tasks:
@@ -198,24 +198,25 @@ def group_by(key: Callable[[Task], Key], tasks: Iterable[Task]) -> dict[Key, lis
     return dict(sorted(groups.items()))
 
 
-def keep_order(slots: Sequence[Slot]) -> list[Slot]:
+def sort_slots_by_priority(slots: Sequence[Slot]) -> list[Slot]:
     """Sort live slots by priority: scaling down keeps the first ones."""
-    on_node: dict[str, int] = {}
+    count_by_node: dict[str, int] = {}
+    # Sort key: (unassigned or has several tasks, rank on its node, not running, slot number).
     ranked: list[tuple[bool, int, bool, int, Slot]] = []
-    for slot in sorted(slots, key=_running_first):
+    for slot in sorted(slots, key=_running_first_sort_key):
         node_id = slot[0].node_id
         if len(slot) == 1 and node_id:
-            nth = on_node[node_id] = on_node.get(node_id, 0) + 1
-            ranked.append((False, nth, *_running_first(slot), slot))
+            rank_on_node = count_by_node[node_id] = count_by_node.get(node_id, 0) + 1
+            ranked.append((False, rank_on_node, *_running_first_sort_key(slot), slot))
         else:
-            ranked.append((True, 0, *_running_first(slot), slot))
-    ranked.sort(key=_rank)
+            ranked.append((True, 0, *_running_first_sort_key(slot), slot))
+    ranked.sort(key=_priority_sort_key)
     return [entry[-1] for entry in ranked]
 
 
-def free_numbers(live: Iterable[int], count: int, first: int = 1) -> list[int]:
-    """Return the lowest `count` slot numbers from `first` on that are not in `live`."""
-    taken = dict.fromkeys(live)
+def find_free_slot_numbers(used_numbers: Iterable[int], count: int, first: int = 1) -> list[int]:
+    """Return the `count` lowest unused slot numbers, starting at `first`."""
+    taken = dict.fromkeys(used_numbers)
     free: list[int] = []
     number = first
     while len(free) < count:
@@ -225,10 +226,10 @@ def free_numbers(live: Iterable[int], count: int, first: int = 1) -> list[int]:
     return free
 
 
-def _running_first(slot: Slot) -> tuple[bool, int]:
+def _running_first_sort_key(slot: Slot) -> tuple[bool, int]:
     running = any(task.status.state == TaskState.RUNNING for task in slot)
     return not running, slot[0].slot
 
 
-def _rank(entry: tuple[bool, int, bool, int, Slot]) -> tuple[bool, int, bool, int]:
+def _priority_sort_key(entry: tuple[bool, int, bool, int, Slot]) -> tuple[bool, int, bool, int]:
     return entry[:4]

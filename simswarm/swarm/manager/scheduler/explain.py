@@ -7,7 +7,7 @@ this is exactly what it saw.
     filters   in order; a node counts for the first one that it fails
     ranks     recent failures (if 5 or more), active tasks of the service, all active tasks
 
-Not here: finding the time of the decision (`runner/explain.py`).
+The time of the decision is determined in `runner/explain.py`.
 """
 
 from __future__ import annotations
@@ -15,21 +15,30 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.manager.scheduler.filters import Filter, Pipeline, all_filters
-from simswarm.swarm.manager.scheduler.nodeinfo import MAX_FAILURES, NodeInfo, service_version
-from simswarm.swarm.manager.scheduler.spread import GroupPlacement, preference_levels
-from simswarm.swarm.manager.scheduler.tracker import Tracker, by_slot, group_key, newest_first
-from simswarm.swarm.model.constraints import label_of
+from simswarm.swarm.manager.scheduler.filters import Filter, FilterPipeline, create_filters
+from simswarm.swarm.manager.scheduler.nodeinfo import (
+    MAX_FAILURES,
+    NodeInfo,
+    get_service_version_key,
+)
+from simswarm.swarm.manager.scheduler.spread import GroupPlacement, parse_preference_levels
+from simswarm.swarm.manager.scheduler.tracker import (
+    Tracker,
+    get_group_key,
+    group_sort_key,
+    slot_sort_key,
+)
+from simswarm.swarm.model.constraints import get_label_value
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.store import Store
 
 
 class Candidate(NamedTuple):
-    """One node, as the scheduler saw it."""
+    """A node's filter results and ranking inputs in one scheduling decision."""
 
     node: str
     passed: tuple[bool, ...]
-    """One per filter that applied; True: passed."""
+    """The result of each applicable filter: True if the node passed it."""
     preference_values: tuple[str, ...]
     """The node's label values for each placement preference."""
     failures: int
@@ -53,12 +62,11 @@ class Decision(NamedTuple):
     """Names of the filters that applied to this task."""
     preferences: tuple[str, ...]
     candidates: tuple[Candidate, ...]
-    """Suitable nodes first, best first."""
+    """The nodes that were considered: the chosen node, then suitable nodes, best first."""
     reason: str
     """The message in the task's status if no node is suitable."""
     preassigned: bool
-    """True if the task was created for a certain node (global services): only that one is
-    checked."""
+    """True if the task was created for a specific node, so that only that node was checked."""
 
 
 def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = None) -> Decision:
@@ -74,25 +82,27 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
     tracker.load(store, now)
     if scheduler is not None:
         tracker.copy_failures(scheduler)
-    recorder = _Recorder(tracker, task, now)
+    recorder = _DecisionRecorder(tracker, task, now)
     if task.node_id:
         info = tracker.node(task.node_id)
         return recorder.decide([] if info is None else [info], info)
-    for key in sorted(tracker.groups, key=newest_first):
-        waiting = sorted(tracker.groups[key].values(), key=by_slot)
-        pipeline = Pipeline(tracker.volumes)
+    for key in sorted(tracker.groups, key=group_sort_key):
+        waiting = sorted(tracker.groups[key].values(), key=slot_sort_key)
+        pipeline = FilterPipeline(tracker.volumes)
         GroupPlacement(pipeline, waiting, recorder.assign, now).place(tracker)
         if recorder.decision is not None:
             return recorder.decision
-        if key == group_key(task):
-            found = recorder.decide(list(tracker.nodes()), None)
+        if key == get_group_key(task):
+            decision = recorder.decide(list(tracker.nodes()), None)
             explanation = pipeline.explain()
-            return found._replace(reason=f"no suitable node ({explanation})" if explanation else "")
+            return decision._replace(
+                reason=f"no suitable node ({explanation})" if explanation else ""
+            )
     return recorder.decide(list(tracker.nodes()), None)
 
 
-class _Recorder:
-    """Accounts for placements like the scheduler, and records the decision about one task."""
+class _DecisionRecorder:
+    """Simulates the scheduler's placements, and records the scheduling decision for one task."""
 
     def __init__(self, tracker: Tracker, task: Task, now: Instant) -> None:
         self._tracker = tracker
@@ -104,16 +114,16 @@ class _Recorder:
         """Place a task on a node, recording the decision if it is the one to explain."""
         if task.id == self._task.id:
             self.decision = self.decide(list(self._tracker.nodes()), info)
-        self._tracker.put_on_node(self._tracker.with_volumes(task, info), info)
+        self._tracker.record_placement(self._tracker.assign_volumes(task, info), info)
 
     def decide(self, nodes: list[NodeInfo], chosen: NodeInfo | None) -> Decision:
-        """Return the decision, with the filters and ranks of the nodes as they are now."""
+        """Build the scheduling decision from the nodes' current filter results and ranks."""
         task = self._task
         applicable = [
-            filter for filter in all_filters(self._tracker.volumes) if filter.prepare(task)
+            filter for filter in create_filters(self._tracker.volumes) if filter.prepare(task)
         ]
-        candidates = [self._candidate(info, applicable, info is chosen) for info in nodes]
-        candidates.sort(key=_best_first)
+        candidates = [self._build_candidate(info, applicable, info is chosen) for info in nodes]
+        candidates.sort(key=_candidate_sort_key)
         preassigned = bool(task.node_id)
         reason = ""
         if preassigned and candidates and not candidates[0].fits:
@@ -123,21 +133,23 @@ class _Recorder:
         names = tuple(filter.name for filter in applicable)
         return Decision(names, preferences, tuple(candidates), reason, preassigned)
 
-    def _candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
-        failures = info.recent_failures(service_version(self._task), self._now)
-        levels = preference_levels(self._task.spec.placement.preferences)
+    def _build_candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
+        failures = info.count_recent_failures(get_service_version_key(self._task), self._now)
+        levels = parse_preference_levels(self._task.spec.placement.preferences)
         return Candidate(
             node=info.node.name,
             passed=tuple(filter.passes(info) for filter in applicable),
-            preference_values=tuple(label_of(subject, key, info.node) for subject, key in levels),
+            preference_values=tuple(
+                get_label_value(subject, key, info.node) for subject, key in levels
+            ),
             failures=failures if failures >= MAX_FAILURES else 0,
-            service_tasks=info.active_tasks(self._task.service_id),
+            service_tasks=info.count_active_tasks(self._task.service_id),
             all_tasks=info.active,
             chosen=chosen,
         )
 
 
-def _best_first(candidate: Candidate) -> tuple[bool, bool, int, int, int, str]:
+def _candidate_sort_key(candidate: Candidate) -> tuple[bool, bool, int, int, int, str]:
     return (
         not candidate.chosen,
         not candidate.fits,

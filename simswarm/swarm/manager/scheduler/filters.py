@@ -1,9 +1,9 @@
-"""Filters: each checks one condition for running a task on a node.
+"""The scheduler's filters, each of which checks one condition for running a task on a node.
 
 They are applied in Swarm's order, and each has Swarm's message for nodes that fail it.
 
 Source: swarmkit manager/scheduler/filter.go.
-Not here: which volume a task gets (`nodeinfo`).
+Cluster volumes are chosen for tasks in `nodeinfo.py`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.manager.scheduler.nodeinfo import (
     NodeInfo,
     Volumes,
-    cluster_mounts,
-    host_ports,
     is_ready_and_active,
+    list_cluster_mounts,
+    list_host_ports,
 )
 from simswarm.swarm.model.constraints import node_matches, parse
 from simswarm.swarm.model.objects import Task
@@ -29,17 +29,17 @@ class Filter:
     name = ""
     """A short name, such as `resources`."""
     message = ""
-    """Message for the nodes that failed: `{}` stands for their number."""
+    """The message template for nodes that fail this filter; `{}` is replaced by the node count."""
 
     def __init__(self, volumes: Volumes) -> None:
         self._volumes = volumes
 
     def prepare(self, task: Task) -> bool:
-        """Set the task to check. False: the filter doesn't apply, every node passes."""
+        """Set the task to check. Return False if the filter doesn't apply, so every node passes."""
         return True
 
     def passes(self, info: NodeInfo) -> bool:
-        """True if the task can run on this node."""
+        """Return True if the task can run on this node."""
         raise NotImplementedError
 
     def explain(self, nodes: int) -> str:
@@ -48,7 +48,7 @@ class Filter:
 
 
 class ReadyFilter(Filter):
-    """The node is ready and its availability is active."""
+    """Accepts nodes whose state is READY and whose availability is ACTIVE."""
 
     name = "ready"
     message = "{} not available for new tasks"
@@ -58,21 +58,21 @@ class ReadyFilter(Filter):
 
 
 class ResourceFilter(Filter):
-    """The task's reservations fit into the node's free resources."""
+    """Accepts nodes with enough free resources for the task's reservations."""
 
     name = "resources"
     message = "insufficient resources on {}"
 
     def prepare(self, task: Task) -> bool:
-        self._wanted = task.spec.reservations
+        self._reservations = task.spec.reservations
         return not reserves_nothing(task.spec)
 
     def passes(self, info: NodeInfo) -> bool:
-        return fits(self._wanted, info.nano_cpus, info.memory_bytes, info.generic)
+        return fits(self._reservations, info.nano_cpus, info.memory_bytes, info.generic)
 
 
 class PluginFilter(Filter):
-    """The node has the volume, network and log plugins that the task needs."""
+    """Accepts nodes that have the volume, network and log plugins that the task needs."""
 
     name = "plugins"
     message = "missing plugin on {}"
@@ -88,10 +88,10 @@ class PluginFilter(Filter):
         return bool(self._volume_drivers or self._networks or self._log)
 
     def passes(self, info: NodeInfo) -> bool:
-        """Volume and network plugins must be listed; log plugins only if the node lists any of
-        them.
+        """Return True if the node lists all plugins that the task needs.
 
-        A node without a description of its engine passes.
+        The log driver is checked only if the node lists any log plugin. A node without an engine
+        description always passes.
         """
         description = info.node.description
         if description is None or not (description.engine_version or description.plugins):
@@ -107,7 +107,7 @@ class PluginFilter(Filter):
 
 
 class ConstraintFilter(Filter):
-    """The node satisfies the placement constraints."""
+    """Accepts nodes that satisfy the task's placement constraints."""
 
     name = "constraints"
     message = "scheduling constraints not satisfied on {}"
@@ -127,7 +127,7 @@ class ConstraintFilter(Filter):
 
 
 class PlatformFilter(Filter):
-    """The image exists for the node's platform."""
+    """Accepts nodes whose OS and architecture are supported by the task's image."""
 
     name = "platform"
     message = "unsupported platform on {}"
@@ -137,26 +137,26 @@ class PlatformFilter(Filter):
         return bool(self._platforms)
 
     def passes(self, info: NodeInfo) -> bool:
-        """True if any listed (os, architecture) matches the node's. An empty part matches all."""
+        """Return True if any (os, architecture) pair matches the node. Empty parts match all."""
         description = info.node.description
         if description is None:
             return False
-        architecture = _architecture(description.architecture)
+        architecture = _normalize_architecture(description.architecture)
         return any(
             wanted_os in ("", description.os)
-            and _architecture(wanted_architecture) in ("", architecture)
+            and _normalize_architecture(wanted_architecture) in ("", architecture)
             for wanted_os, wanted_architecture in self._platforms
         )
 
 
 class HostPortFilter(Filter):
-    """The task's host ports are free on the node."""
+    """Accepts nodes on which the task's host-mode ports are free."""
 
     name = "ports"
     message = "host-mode port already in use on {}"
 
     def prepare(self, task: Task) -> bool:
-        self._ports = host_ports(task)
+        self._ports = list_host_ports(task)
         return bool(self._ports)
 
     def passes(self, info: NodeInfo) -> bool:
@@ -164,7 +164,7 @@ class HostPortFilter(Filter):
 
 
 class MaxReplicasFilter(Filter):
-    """The node has fewer active tasks of the service than `max_replicas_per_node`."""
+    """Accepts nodes with fewer active tasks of the service than `max_replicas_per_node`."""
 
     name = "max replicas"
     message = "max replicas per node limit exceed"  # Swarm gives no number here
@@ -175,25 +175,25 @@ class MaxReplicasFilter(Filter):
         return self._limit > 0
 
     def passes(self, info: NodeInfo) -> bool:
-        return info.active_tasks(self._service_id) < self._limit
+        return info.count_active_tasks(self._service_id) < self._limit
 
 
 class VolumesFilter(Filter):
-    """One of the task's cluster volumes is available on the node."""
+    """Accepts nodes on which at least one of the task's cluster volumes is available."""
 
     name = "volumes"
     message = "cannot fulfill requested CSI volume mounts on {}"
 
     def prepare(self, task: Task) -> bool:
-        self._mounts = cluster_mounts(task)
+        self._mounts = list_cluster_mounts(task)
         return bool(self._mounts)
 
     def passes(self, info: NodeInfo) -> bool:
-        # any one is enough, as in Swarm
+        # As in Swarm, a single satisfiable mount is enough for the node to pass.
         return any(self._volumes.find(mount, info.node) for mount in self._mounts)
 
 
-def all_filters(volumes: Volumes) -> tuple[Filter, ...]:
+def create_filters(volumes: Volumes) -> tuple[Filter, ...]:
     """Return every filter, in the order in which they are applied."""
     return (
         ReadyFilter(volumes),
@@ -211,12 +211,12 @@ def _has_plugin(plugins: tuple[tuple[str, str], ...], kind: str, name: str) -> b
     return (kind, name) in plugins or (kind, f"{name}:latest") in plugins
 
 
-def _architecture(name: str) -> str:
+def _normalize_architecture(name: str) -> str:
     return _ARCHITECTURES.get(name, name)
 
 
-class Pipeline:
-    """Runs the filters in order, and counts why nodes fail them.
+class FilterPipeline:
+    """Applies the scheduler's filters to nodes in order, and counts the rejections per filter.
 
     Invariant:
         I1. A node counts only for the first filter that it fails. A node that passes resets all
@@ -227,25 +227,25 @@ class Pipeline:
     """
 
     def __init__(self, volumes: Volumes) -> None:
-        self._filters = all_filters(volumes)
+        self._filters = create_filters(volumes)
         self._active: list[tuple[int, Filter]] = []
         self._failures = [0] * len(self._filters)
         self._counted = False
 
     def prepare(self, task: Task) -> None:
-        """Set the task that nodes are checked for."""
+        """Prepare all filters to check nodes for the given task."""
         self._active = [
             (number, filter) for number, filter in enumerate(self._filters) if filter.prepare(task)
         ]
         self.reset()
 
     def reset(self) -> None:
-        """Reset the counts."""
+        """Reset the per-filter failure counts."""
         self._failures = [0] * len(self._filters)
         self._counted = False
 
     def passes(self, info: NodeInfo) -> bool:
-        """True if the node passes all filters. Failures are counted for `explain`."""
+        """Return True if the node passes all filters. Failures are counted for `explain`."""
         for number, filter in self._active:
             if not filter.passes(info):
                 self._failures[number] += 1

@@ -8,7 +8,7 @@ Invariants:
     I2. `active` counts tracked tasks with desired state <= COMPLETE.
 
 Source: swarmkit manager/scheduler/nodeinfo.go; constants monitorFailures and maxFailures.
-Not here: which tasks are tracked (`tracker`).
+`tracker.py` decides which tasks are tracked.
 """
 
 from __future__ import annotations
@@ -34,24 +34,23 @@ from simswarm.swarm.model.volumes import (
 
 FAILURE_WINDOW: Duration = 5 * MINUTE
 MAX_FAILURES = 5
-"""From this number of failures of one service version within the window on, the node is used
-last."""
+"""The number of recent failures of one service version at which a node is ranked last."""
 
 
 ServiceVersion = tuple[str, int]
 
 
-def service_version(task: Task) -> ServiceVersion:
-    """Return the key under which failures are counted."""
+def get_service_version_key(task: Task) -> ServiceVersion:
+    """Return the task's service id and spec version, the key under which failures are counted."""
     return task.service_id, task.spec_version or 0
 
 
 def is_ready_and_active(node: Node) -> bool:
-    """True if the node is ready and its availability is active."""
+    """Return True if the node's state is READY and its availability is ACTIVE."""
     return node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
 
 
-def host_ports(task: Task) -> tuple[Port, ...]:
+def list_host_ports(task: Task) -> tuple[Port, ...]:
     """Return the ports that the task publishes in host mode."""
     if task.endpoint is None:
         return ()
@@ -74,8 +73,8 @@ class NodeInfo:
         self.memory_bytes = 0
         self.generic: Generics = ()
         self.node = node
-        self.hash = hash_of(node.id)
-        """Decides between equally good nodes, together with the hash of the group's first task."""
+        self.hash = hash_object_id(node.id)
+        """The tie-breaker between equally ranked nodes, combined with the first task's hash."""
         self.update(node)
 
     def update(self, node: Node) -> None:
@@ -99,33 +98,33 @@ class NodeInfo:
         Returns:
             The task, with the generic resources assigned to it.
         """
-        known = self.tasks.get(task.id)
-        if known is not None:
-            if _is_active(task) != _is_active(known):
+        tracked = self.tasks.get(task.id)
+        if tracked is not None:
+            if _is_task_active(task) != _is_task_active(tracked):
                 self.tasks[task.id] = task
-                self._count(task.service_id, 1 if _is_active(task) else -1)
+                self._adjust_active_count(task.service_id, 1 if _is_task_active(task) else -1)
             return task
-        wanted = task.spec.reservations
-        self.nano_cpus -= wanted.nano_cpus
-        self.memory_bytes -= wanted.memory_bytes
-        if wanted.generic or task.generic:
-            self.generic, taken = claim(self.generic, wanted.generic)
+        reservations = task.spec.reservations
+        self.nano_cpus -= reservations.nano_cpus
+        self.memory_bytes -= reservations.memory_bytes
+        if reservations.generic or task.generic:
+            self.generic, taken = claim(self.generic, reservations.generic)
             task = replace(task, generic=taken)
         self.tasks[task.id] = task
-        for port in host_ports(task):
+        for port in list_host_ports(task):
             self._used_ports[port.protocol, port.published] = None
-        if _is_active(task):
-            self._count(task.service_id, 1)
+        if _is_task_active(task):
+            self._adjust_active_count(task.service_id, 1)
         return task
 
     def remove(self, task: Task) -> bool:
-        """Stop tracking a task, and free its resources. False: it was not tracked."""
-        known = self.tasks.pop(task.id, None)
-        if known is None:
+        """Stop tracking a task and free its resources. Return False if it was not tracked."""
+        tracked = self.tasks.pop(task.id, None)
+        if tracked is None:
             return False
-        if _is_active(known):
-            self._count(task.service_id, -1)
-        for port in host_ports(task):
+        if _is_task_active(tracked):
+            self._adjust_active_count(task.service_id, -1)
+        for port in list_host_ports(task):
             self._used_ports.pop((port.protocol, port.published), None)
         self.nano_cpus += task.spec.reservations.nano_cpus
         self.memory_bytes += task.spec.reservations.memory_bytes
@@ -135,10 +134,10 @@ class NodeInfo:
         return True
 
     def uses_port(self, port: Port) -> bool:
-        """True if a tracked task uses this host port."""
+        """Return True if a tracked task uses this host port."""
         return (port.protocol, port.published) in self._used_ports
 
-    def active_tasks(self, service_id: str) -> int:
+    def count_active_tasks(self, service_id: str) -> int:
         """Return the number of active tasks of a service on this node."""
         return self.active_by_service.get(service_id, 0)
 
@@ -151,9 +150,9 @@ class NodeInfo:
                 if any(now - time < FAILURE_WINDOW for time in times)
             }
             self._cleaned_at = now
-        times = self._failures.get(service_version(task), [])
+        times = self._failures.get(get_service_version_key(task), [])
         recent = [time for time in times if now - time < FAILURE_WINDOW]
-        self._failures[service_version(task)] = [*recent, now]
+        self._failures[get_service_version_key(task)] = [*recent, now]
 
     def copy_failures(self, other: NodeInfo) -> None:
         """Copy the recorded failures of this node from another tracker."""
@@ -163,7 +162,7 @@ class NodeInfo:
     def has_failures(self) -> bool:
         return bool(self._failures)
 
-    def recent_failures(self, key: ServiceVersion, now: Instant) -> int:
+    def count_recent_failures(self, key: ServiceVersion, now: Instant) -> int:
         """Return how many tasks of this service version failed here within the window."""
         if not self._failures:
             return 0
@@ -171,19 +170,23 @@ class NodeInfo:
         return sum(1 for time in times if now - time <= FAILURE_WINDOW)
 
     def check_invariants(self) -> None:
-        """Compare the counters with values computed from scratch (I1, I2)."""
+        """Assert that the incrementally updated counters match values recomputed from scratch."""
         tasks = self.tasks.values()
         description = self.node.description
         if description is not None:
             left = description.resources.nano_cpus - sum(
                 task.spec.reservations.nano_cpus for task in tasks
             )
-            assert self.nano_cpus == left, f"{self.node.id}: {self.nano_cpus} != {left}"
-        active = sum(1 for task in tasks if _is_active(task))
-        assert self.active == active, f"{self.node.id}: {self.active} != {active}"
+            assert self.nano_cpus == left, (
+                f"node {self.node.id} has {self.nano_cpus} unreserved nano-CPUs; expected {left}"
+            )
+        active = sum(1 for task in tasks if _is_task_active(task))
+        assert self.active == active, (
+            f"node {self.node.id} has an active task count of {self.active}; expected {active}"
+        )
         assert self.active == sum(self.active_by_service.values())
 
-    def _count(self, service_id: str, change: int) -> None:
+    def _adjust_active_count(self, service_id: str, change: int) -> None:
         self.active += change
         count = self.active_by_service.get(service_id, 0) + change
         if count:
@@ -192,21 +195,21 @@ class NodeInfo:
             del self.active_by_service[service_id]
 
 
-def hash_of(id: str) -> int:
-    """Return a 64-bit hash of an object's id, used like a random number."""
+def hash_object_id(id: str) -> int:
+    """Return a deterministic 64-bit hash of an object id, for use as a pseudorandom number."""
     return int.from_bytes(blake2b(id.encode(), digest_size=8).digest(), "little")
 
 
-def _is_active(task: Task) -> bool:
+def _is_task_active(task: Task) -> bool:
     return task.desired_state <= TaskState.COMPLETE
 
 
-class _Use(NamedTuple):
+class _VolumeUse(NamedTuple):
     node_id: str
     read_only: bool
 
 
-def cluster_mounts(task: Task) -> tuple[Mount, ...]:
+def list_cluster_mounts(task: Task) -> tuple[Mount, ...]:
     """Return the task's mounts of cluster volumes."""
     return tuple([mount for mount in task.spec.container.mounts if mount.kind == CLUSTER])
 
@@ -229,31 +232,31 @@ class Volumes:
         I2. Within a group the volume with the lowest id is chosen (Swarm uses the order of a map).
 
     Source: swarmkit manager/scheduler/volumes.go. Swarm's scheduler notices only when it writes
-    that a volume is drained; this one knows at once.
+    that a volume is drained; this scheduler takes that into account immediately.
     """
 
     def __init__(self) -> None:
         self._created: dict[str, Volume] = {}
-        self._uses: dict[str, dict[str, _Use]] = {}
+        self._uses: dict[str, dict[str, _VolumeUse]] = {}
         """Volume id → task id → use."""
 
     def put(self, volume: Volume) -> bool:
-        """Add or update a volume. False: its plugin has not created it yet."""
+        """Add or update a volume. Return False if its plugin has not created it yet."""
         if volume.info is None:
             return False
         self._created[volume.id] = volume
         return True
 
     def drop(self, id: str) -> None:
-        """Remove a volume. Its uses are kept."""
+        """Remove a volume from the available volumes, but keep tracking the tasks that use it."""
         self._created.pop(id, None)
 
     def find(self, mount: Mount, node: Node) -> str:
-        """Return the id of a volume that the mount can have on a node now, or an empty string."""
+        """Return the id of a volume that satisfies the mount on this node, or an empty string."""
         for id in sorted(self._created):
             spec = self._created[id].spec
             matches_source = mount.source in (spec.name, GROUP + spec.group)
-            if matches_source and self._is_usable(id, mount, node):
+            if matches_source and self._is_volume_usable(id, mount, node):
                 return id
         return ""
 
@@ -265,7 +268,7 @@ class Volumes:
         """
         chosen: tuple[VolumeAttachment, ...] = ()
         try:
-            for mount in cluster_mounts(task):
+            for mount in list_cluster_mounts(task):
                 id = self.find(mount, node)
                 if not id:
                     text = f"cannot find volume to satisfy mount with source {mount.source}"
@@ -281,12 +284,12 @@ class Volumes:
         """Record that a task on a node uses its volumes."""
         mounts = {
             (cluster_mount.source, cluster_mount.target): cluster_mount
-            for cluster_mount in cluster_mounts(task)
+            for cluster_mount in list_cluster_mounts(task)
         }
         for volume in task.volumes:
             mount = mounts.get((volume.source, volume.target))
             if mount is not None:
-                use = _Use(task.node_id, mount.read_only)
+                use = _VolumeUse(task.node_id, mount.read_only)
                 self._uses.setdefault(volume.id, {})[task.id] = use
 
     def release(self, task: Task) -> None:
@@ -296,26 +299,26 @@ class Volumes:
             if uses.pop(task.id, None) is not None and not uses:
                 del self._uses[volume.id]
 
-    def unused(self) -> list[tuple[str, list[str]]]:
-        """Return volumes that are published to nodes where no task uses them: volume id, and the
-        ids of these nodes."""
-        found = []
+    def find_unused_publications(self) -> list[tuple[str, list[str]]]:
+        """Return (volume id, node ids) for volumes published to nodes where no task uses them."""
+        unused_volumes = []
         for id in sorted(self._created):
-            needed = [use.node_id for use in self._uses.get(id, {}).values()]
-            idle = [
+            nodes_in_use = [use.node_id for use in self._uses.get(id, {}).values()]
+            idle_nodes = [
                 publication.node_id
                 for publication in self._created[id].publications
-                if publication.state is PublishState.PUBLISHED and publication.node_id not in needed
+                if publication.state is PublishState.PUBLISHED
+                and publication.node_id not in nodes_in_use
             ]
-            if idle:
-                found.append((id, idle))
-        return found
+            if idle_nodes:
+                unused_volumes.append((id, idle_nodes))
+        return unused_volumes
 
-    def _is_usable(self, id: str, mount: Mount, node: Node) -> bool:
+    def _is_volume_usable(self, id: str, mount: Mount, node: Node) -> bool:
         volume = self._created[id]
         spec, info = volume.spec, volume.info
-        assert spec.access is not None, "the control API requires an access mode"
-        assert info is not None, "only created volumes are listed"
+        assert spec.access is not None, "expected the cluster volume to have an access mode"
+        assert info is not None, "expected a volume that its plugin has already created"
         if spec.availability is not Availability.ACTIVE:
             return False
         uses = self._uses.get(id, {}).values()
@@ -331,5 +334,5 @@ class Volumes:
                     return False
         plugins = () if node.description is None else node.description.volume_plugins
         driver = "" if spec.driver is None else spec.driver.name
-        place = next((plugin.topology for plugin in plugins if plugin.name == driver), ())
-        return is_reachable(info.accessible, place)
+        topology = next((plugin.topology for plugin in plugins if plugin.name == driver), ())
+        return is_reachable(info.accessible, topology)

@@ -1,4 +1,4 @@
-"""Assigns each pending task to a node, or writes into its status why there is none.
+"""Assigns each pending task to a node, or records in its status why no node is suitable.
 
 Every commit starts a debounce of 50 ms; further commits extend it, up to 1 s in total. Then tasks
 that were created for a certain node are checked against it. If something relevant has changed,
@@ -16,8 +16,8 @@ Invariants:
 Source: swarmkit manager/scheduler/scheduler.go (Run, tick, processPreassignedTasks, noSuitableNode,
 applySchedulingDecisions). Docker 20.10 plans a whole tick and then writes it in batches. Here each
 batch is planned when it is written, so that no decision is outdated.
-Not here: filters and ranking (`filters`, `spread`), tracking (`tracker`), which cluster volumes a
-task gets (`nodeinfo`).
+Filtering and ranking are implemented in `filters.py` and `spread.py`, state tracking in
+`tracker.py`, and the choice of cluster volumes in `nodeinfo.py`.
 """
 
 from __future__ import annotations
@@ -29,10 +29,15 @@ from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.scheduler.explain import Decision, explain
-from simswarm.swarm.manager.scheduler.filters import Pipeline
+from simswarm.swarm.manager.scheduler.filters import FilterPipeline
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
 from simswarm.swarm.manager.scheduler.spread import GroupPlacement
-from simswarm.swarm.manager.scheduler.tracker import GroupKey, Tracker, by_slot, newest_first
+from simswarm.swarm.manager.scheduler.tracker import (
+    GroupKey,
+    Tracker,
+    group_sort_key,
+    slot_sort_key,
+)
 from simswarm.swarm.manager.work_queue import Batch, Leadership, StagedLoop
 from simswarm.swarm.model.defaults import SCHEDULER_DEBOUNCE, SCHEDULER_MAX_LATENCY
 from simswarm.swarm.model.objects import Service, Task, TaskState, TaskStatus, Volume
@@ -54,16 +59,16 @@ class Scheduler(StagedLoop):
     def __init__(self, leadership: Leadership) -> None:
         super().__init__(leadership)
         self._tracker = Tracker()
-        self._pipeline = Pipeline(self._tracker.volumes)
+        self._pipeline = FilterPipeline(self._tracker.volumes)
         self._tick_required = False
-        """A change may have made room for waiting tasks."""
+        """True if a change may have made pending tasks schedulable."""
         self._tick_due = False
-        """The next write begins a new tick."""
+        """True if the next write should begin a new scheduling pass (a tick)."""
         self._tick: dict[GroupKey, None] = {}
         """Groups that the current tick still has to place."""
         self._preassigned: dict[str, None] = {}
         """Preassigned tasks that still have to be checked."""
-        self._wanted: dict[str, dict[str, None]] = {}
+        self._to_publish: dict[str, dict[str, None]] = {}
         """Volume id → nodes to which the current batch has to publish it."""
         self._armed_at: Instant | None = None
         self._deadline: Instant = 0
@@ -73,58 +78,58 @@ class Scheduler(StagedLoop):
     def start(self) -> None:
         self._tracker.load(self._store, self._out.now.mono)
         self._tick_required = True
-        self._schedule()
+        self._queue_placement()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         now = self._out.now.mono
         for change in changes:
             if self._tracker.on_change(change, now):
                 self._tick_required = True
-        self._on_commit(now)
+        self._debounce_scheduling_pass(now)
 
     def on_timer(self, name: str) -> None:
         assert name == DEBOUNCE
         self._armed_at = None
-        self._schedule()
+        self._queue_placement()
 
     def stop(self) -> None:
         super().stop()
-        self._out.cancel_timer(self._key(DEBOUNCE))
+        self._out.cancel_timer(self._make_timer_key(DEBOUNCE))
 
     def perform(self, stage: str, batch: Batch) -> None:
-        """Confirm preassigned tasks, then place groups, until the batch is full."""
+        """Confirm preassigned tasks, then schedule pending task groups, until the batch is full."""
         if stage == FREE:
-            self._free(batch)
+            self._unpublish_unused_volumes(batch)
             return
         self._tx = batch.tx
         for id in batch.take(self._preassigned):
             task = self._tracker.pending.get(id)
             if task is not None:
-                self._confirm(task)
+                self._confirm_preassigned_task(task)
         if self._tick_due and not self._preassigned:
             self._tick_due = False
-            self._tick = dict.fromkeys(sorted(self._tracker.groups, key=newest_first))
-        while self._tick and batch.room():
+            self._tick = dict.fromkeys(sorted(self._tracker.groups, key=group_sort_key))
+        while self._tick and batch.remaining_capacity():
             key = next(iter(self._tick))
             if self._place_group(key, batch):
                 del self._tick[key]
-        self._publish(batch.tx)
+        self._publish_volumes(batch.tx)
 
-    def finished(self, stage: str) -> None:
+    def on_stage_finished(self, stage: str) -> None:
         if self._preassigned or self._tick or self._tick_due:
             self.add(PLACE)
-        elif self._tracker.volumes.unused():
+        elif self._tracker.volumes.find_unused_publications():
             self.add(FREE)
 
     def assign(self, task: Task, info: NodeInfo) -> None:
-        """Write a placement."""
+        """Assign a task to a node in the current transaction."""
         now = self._tx.now.wall
         status = TaskStatus(TaskState.ASSIGNED, now, ASSIGNED)
         placed = replace(task, node_id=info.node.id, status=status)
-        self._assign_node(self._tracker.with_volumes(placed, info), info)
+        self._assign_node(self._tracker.assign_volumes(placed, info), info)
 
     def explain(self, task: Task) -> Decision:
-        """Return the decision that would be made now about a waiting task, with all reasons."""
+        """Return the decision that the scheduler would make for a pending task now."""
         return explain(self._store, task, self._out.now.mono, self._tracker)
 
     def check_invariants(self) -> None:
@@ -133,36 +138,32 @@ class Scheduler(StagedLoop):
             info.check_invariants()
         self._tracker.nodes_by_load.check_invariants(self._tracker.nodes())
 
-    def _on_commit(self, now: Instant) -> None:
-        """Start or extend the debounce.
-
-        Swarm sets a timer on every commit. Here two instants describe its state, and a timer is set
-        only if there is something to do.
-        """
-        if self._armed_at is not None and now >= self._deadline and not self._has_work():
+    def _debounce_scheduling_pass(self, now: Instant) -> None:
+        """Start or extend the debounce delay that precedes the next scheduling pass."""
+        if self._armed_at is not None and now >= self._deadline and not self._has_pending_work():
             self._armed_at = None  # it has expired meanwhile, with nothing to do
         if self._armed_at is None:
             self._armed_at = now
         elif now - self._armed_at > SCHEDULER_MAX_LATENCY:
             self._armed_at = None
-            self._out.cancel_timer(self._key(DEBOUNCE))
-            self._schedule()
+            self._out.cancel_timer(self._make_timer_key(DEBOUNCE))
+            self._queue_placement()
             return
         self._deadline = now + SCHEDULER_DEBOUNCE
-        if self._has_work():
-            self._out.set_timer(self._key(DEBOUNCE), SCHEDULER_DEBOUNCE)
+        if self._has_pending_work():
+            self._out.set_timer(self._make_timer_key(DEBOUNCE), SCHEDULER_DEBOUNCE)
 
-    def _has_work(self) -> bool:
+    def _has_pending_work(self) -> bool:
         return self._tick_required or bool(self._tracker.pending)
 
-    def _schedule(self) -> None:
+    def _queue_placement(self) -> None:
         self._preassigned = dict.fromkeys(self._tracker.pending)
         self._tick_due = self._tick_due or self._tick_required
         self._tick_required = False
         if self._preassigned or self._tick_due:
             self.add(PLACE)
 
-    def _confirm(self, task: Task) -> None:
+    def _confirm_preassigned_task(self, task: Task) -> None:
         """Assign a preassigned task if it can run on its node."""
         info = self._tracker.node(task.node_id)
         if info is None:
@@ -170,41 +171,41 @@ class Scheduler(StagedLoop):
         now = self._tx.now.wall
         self._pipeline.prepare(task)
         if not self._pipeline.passes(info):
-            self._explain(task, self._pipeline.explain())
+            self._write_task_error(task, self._pipeline.explain())
             return
         try:
             volumes = self._tracker.volumes.choose(task, info.node)
         except NotFound as error:
-            self._explain(task, error.message)
+            self._write_task_error(task, error.message)
             return
         status = TaskStatus(TaskState.ASSIGNED, now, CONFIRMED)
         self._assign_node(replace(task, status=status, volumes=volumes), info)
 
     def _assign_node(self, task: Task, info: NodeInfo) -> None:
-        """Write the task, and note that its volumes must be published to the node."""
-        self._tx.update(self._tracker.put_on_node(task, info))
+        """Store a task's node assignment, and queue its volumes for publishing to the node."""
+        self._tx.update(self._tracker.record_placement(task, info))
         for volume in task.volumes:
-            self._wanted.setdefault(volume.id, {})[info.node.id] = None
+            self._to_publish.setdefault(volume.id, {})[info.node.id] = None
 
-    def _publish(self, tx: Tx) -> None:
-        """Ask for volumes to be published.
+    def _publish_volumes(self, tx: Tx) -> None:
+        """Request that the volumes of newly assigned tasks be published to their nodes.
 
-        If a volume is just being unpublished from the node, this is not asked again: the task then
-        waits forever, as in Swarm.
+        If a volume is currently being unpublished from the node, no new request is made. The task
+        then waits indefinitely, as in Swarm.
         """
-        wanted, self._wanted = self._wanted, {}
-        for id, node_ids in wanted.items():
+        to_publish, self._to_publish = self._to_publish, {}
+        for id, node_ids in to_publish.items():
             volume = tx.get(Volume, id)
-            assert volume is not None, "the tracker agrees with the store"
-            new = tuple(Publication(id) for id in node_ids if volume.publication_on(id) is None)
+            assert volume is not None, "a volume to be published is missing from the store"
+            new = tuple(Publication(id) for id in node_ids if volume.find_publication(id) is None)
             if new:
                 tx.update(replace(volume, publications=(*volume.publications, *new)))
 
-    def _free(self, batch: Batch) -> None:
-        """Ask for unused volumes to be unpublished."""
-        for id, node_ids in self._tracker.volumes.unused():
+    def _unpublish_unused_volumes(self, batch: Batch) -> None:
+        """Request that volumes be unpublished from the nodes where no task uses them."""
+        for id, node_ids in self._tracker.volumes.find_unused_publications():
             volume = batch.tx.get(Volume, id)
-            if volume is not None and batch.room():
+            if volume is not None and batch.remaining_capacity():
                 publications = tuple(
                     replace(publication, state=PublishState.PENDING_NODE_UNPUBLISH)
                     if publication.node_id in node_ids
@@ -214,41 +215,45 @@ class Scheduler(StagedLoop):
                 batch.tx.update(replace(volume, publications=publications))
 
     def _place_group(self, key: GroupKey, batch: Batch) -> bool:
-        """Place tasks of a group, as far as the batch has room. True: the group is finished."""
+        """Place a group's tasks until the batch is full. Return True if the group is finished."""
         group = self._tracker.groups.get(key)
         if group is None:
             return True
-        room = batch.room_for(next(iter(group.values())))
-        chosen = nsmallest(room, group.values(), key=by_slot)
+        capacity = batch.capacity_for(next(iter(group.values())))
+        chosen = nsmallest(capacity, group.values(), key=slot_sort_key)
         placement = GroupPlacement(self._pipeline, chosen, self.assign, self._out.now.mono)
-        rest = placement.place(self._tracker)
-        if not rest:
+        unplaced = placement.place(self._tracker)
+        if not unplaced:
             return key not in self._tracker.groups
         explanation = self._pipeline.explain()
-        for task in sorted(group.values(), key=by_slot):
-            if not batch.room():
+        for task in sorted(group.values(), key=slot_sort_key):
+            if not batch.remaining_capacity():
                 return False
-            self._no_suitable_node(task, explanation)
+            self._handle_unschedulable_task(task, explanation)
         return True
 
-    def _no_suitable_node(self, task: Task, explanation: str) -> None:
-        """Write the reason into a task's status, or give up a task of an outdated spec."""
+    def _handle_unschedulable_task(self, task: Task, explanation: str) -> None:
+        """Record why a task can't be placed, or stop scheduling it if its spec is outdated."""
         service = self._tx.get(Service, task.service_id)
         if service is None:
-            self._tracker.stop_waiting(task)
+            self._tracker.stop_scheduling_task(task)
             return
-        current, own = service.spec_version, task.spec_version
-        if current is not None and own is not None and current > own:
-            self._tracker.stop_waiting(task)
+        get_service_version_key, task_version = service.spec_version, task.spec_version
+        if (
+            get_service_version_key is not None
+            and task_version is not None
+            and get_service_version_key > task_version
+        ):
+            self._tracker.stop_scheduling_task(task)
             if task.status.state == TaskState.PENDING and task.desired_state >= TaskState.SHUTDOWN:
                 now = self._tx.now.wall
                 status = replace(task.status, state=TaskState.SHUTDOWN, error="", timestamp=now)
                 self._tx.update(replace(task, status=status))
             return
         reason = f"no suitable node ({explanation})" if explanation else "no suitable node"
-        self._explain(task, reason)
+        self._write_task_error(task, reason)
 
-    def _explain(self, task: Task, reason: str) -> None:
+    def _write_task_error(self, task: Task, reason: str) -> None:
         if task.status.error != reason:
             status = replace(task.status, error=reason, timestamp=self._tx.now.wall)
             self._tx.update(replace(task, status=status))

@@ -12,7 +12,7 @@ Invariants:
 
 Source: swarmkit manager/scheduler/scheduler.go (setupTasksList, createTask, updateTask, deleteTask,
 createOrUpdateNode).
-Not here: decisions (`scheduler`).
+Placement decisions are made in `scheduler.py`.
 """
 
 from __future__ import annotations
@@ -29,23 +29,24 @@ from simswarm.swarm.model.objects import Node, Task, TaskState, Volume
 from simswarm.swarm.store import Change, Created, Deleted, Store
 
 GroupKey = tuple[bool, str, int, str]
-"""(is alone, service id, spec version, task id). A task without a spec version is a group of its
-own; such groups are placed last."""
+"""The key of tasks that are scheduled together: (is singleton, service id, spec version, task id).
+Each task without a spec version forms a singleton group; these are scheduled last.
+"""
 
 
-def group_key(task: Task) -> GroupKey:
-    """Return the group in which a task is placed."""
+def get_group_key(task: Task) -> GroupKey:
+    """Return the key of the group of tasks with which this task is scheduled."""
     if task.spec_version is None:
         return True, task.service_id, 0, task.id
     return False, task.service_id, task.spec_version, ""
 
 
-def by_slot(task: Task) -> tuple[int, str]:
-    """Sort key for the tasks of a group."""
+def slot_sort_key(task: Task) -> tuple[int, str]:
+    """Return the sort key that orders tasks by slot number, then by id."""
     return task.slot, task.id
 
 
-def newest_first(key: GroupKey) -> tuple[bool, str, int, str]:
+def group_sort_key(key: GroupKey) -> tuple[bool, str, int, str]:
     """Sort key for groups: newest spec version of a service first."""
     is_alone, service_id, version, task_id = key
     return is_alone, service_id, -version, task_id
@@ -91,7 +92,7 @@ class NodesByLoad:
                 del self._nodes[load]
 
     def check_invariants(self, nodes: Iterator[NodeInfo]) -> None:
-        """Compare with an index built from scratch (I1)."""
+        """Assert that this index matches an index rebuilt from scratch."""
         expected: dict[int, dict[str, NodeInfo]] = {}
         for info in nodes:
             if is_ready_and_active(info.node):
@@ -100,7 +101,7 @@ class NodesByLoad:
 
 
 class Tracker:
-    """Nodes, tracked tasks and waiting tasks."""
+    """The scheduler's in-memory view of nodes, their assigned tasks, and the pending tasks."""
 
     def __init__(self) -> None:
         self._nodes: dict[str, NodeInfo] = {}
@@ -132,21 +133,21 @@ class Tracker:
         for task in store.find(Task):
             if not TaskState.PENDING <= task.status.state <= TaskState.RUNNING:
                 continue
-            waits = task.status.state == TaskState.PENDING
-            if waits and task.desired_state > TaskState.COMPLETE:
+            is_pending = task.status.state == TaskState.PENDING
+            if is_pending and task.desired_state > TaskState.COMPLETE:
                 # scaled down or replaced before it was placed
                 continue
-            self._track(task)
+            self._track_task(task)
 
     def copy_failures(self, other: Tracker) -> None:
         """Copy the recorded failures from another tracker; the store doesn't contain them."""
         for info in self.nodes():
-            known = other.node(info.node.id)
-            if known is not None:
-                info.copy_failures(known)
+            other_info = other.node(info.node.id)
+            if other_info is not None:
+                info.copy_failures(other_info)
 
     def on_change(self, change: Change, now: Instant) -> bool:
-        """Apply one committed change. True: waiting tasks should be tried again."""
+        """Apply one committed change. Return True if pending tasks should be retried."""
         item = change.object
         if isinstance(item, Task):
             if type(change) is Deleted:
@@ -170,28 +171,31 @@ class Tracker:
             return self.volumes.put(item)
         return False
 
-    def with_volumes(self, task: Task, info: NodeInfo) -> Task:
-        """Return the task with cluster volumes assigned, or with none if one is missing."""
+    def assign_volumes(self, task: Task, info: NodeInfo) -> Task:
+        """Return a copy of the task with a cluster volume chosen for each cluster mount.
+
+        If any mount can't be satisfied on the node, return the task unchanged.
+        """
         if not task.spec.container.mounts:
             return task
         with suppress(NotFound):
             task = replace(task, volumes=self.volumes.choose(task, info.node))
         return task
 
-    def put_on_node(self, task: Task, info: NodeInfo) -> Task:
+    def record_placement(self, task: Task, info: NodeInfo) -> Task:
         """Record that a task was placed on a node."""
-        self.stop_waiting(task)
+        self.stop_scheduling_task(task)
         return self._add_to_node(task, info)
 
     def forget(self, task: Task) -> bool:
-        """Stop tracking a task. True: it had resources on a node."""
-        known = self.tasks.pop(task.id, task)
+        """Stop tracking a task. Return True if that freed resources on a node."""
+        tracked = self.tasks.pop(task.id, task)
         self._preassigned.pop(task.id, None)
-        self.stop_waiting(known)
-        if known.volumes:
-            self.volumes.release(known)
-        info = self._nodes.get(known.node_id)
-        if info is None or not info.remove(known):
+        self.stop_scheduling_task(tracked)
+        if tracked.volumes:
+            self.volumes.release(tracked)
+        info = self._nodes.get(tracked.node_id)
+        if info is None or not info.remove(tracked):
             return False
         self.nodes_by_load.update(info)
         return True
@@ -200,28 +204,28 @@ class Tracker:
         state = task.status.state
         if state < TaskState.PENDING:
             return False
-        known = self.tasks.get(task.id)
+        previous = self.tasks.get(task.id)
         if state > TaskState.RUNNING:
-            if known is None or created:
+            if previous is None or created:
                 return False
-            self._record_failure(task, known, now)
-            self.forget(known)
+            self._record_failure(task, previous, now)
+            self.forget(previous)
             return True
-        if known is not None and (task.node_id == "" or state == TaskState.PENDING):
-            self.forget(known)
-        return self._track(task)
+        if previous is not None and (task.node_id == "" or state == TaskState.PENDING):
+            self.forget(previous)
+        return self._track_task(task)
 
-    def _track(self, task: Task) -> bool:
-        """Track a live task as waiting or on its node. True: it waits for a node."""
+    def _track_task(self, task: Task) -> bool:
+        """Track a live task as pending or on its node. Return True if it still needs a node."""
         self.tasks[task.id] = task
         if task.node_id == "":
-            self.groups.setdefault(group_key(task), {})[task.id] = task
+            self.groups.setdefault(get_group_key(task), {})[task.id] = task
             return True
         if task.status.state == TaskState.PENDING:
             self._preassigned[task.id] = None
             self.pending[task.id] = task
             return False
-        self.stop_waiting(task)
+        self.stop_scheduling_task(task)
         info = self._nodes.get(task.node_id)
         if info is not None:
             self._add_to_node(task, info)
@@ -234,19 +238,19 @@ class Tracker:
             self.volumes.reserve(task)
         return task
 
-    def _record_failure(self, task: Task, known: Task, now: Instant) -> None:
-        """Record a failure for the node, unless the task was created for that node."""
+    def _record_failure(self, task: Task, previous: Task, now: Instant) -> None:
+        """Count a task's failure against its node, unless the task was preassigned."""
         failed = task.status.state in (TaskState.FAILED, TaskState.REJECTED)
-        if not failed or task.status.state == known.status.state or task.id in self._preassigned:
+        if not failed or task.status.state == previous.status.state or task.id in self._preassigned:
             return
         info = self._nodes.get(task.node_id)
         if info is not None:
             info.record_failure(task, now)
 
-    def stop_waiting(self, task: Task) -> None:
+    def stop_scheduling_task(self, task: Task) -> None:
         """Stop trying to place a task, but keep tracking it."""
         self.pending.pop(task.id, None)
-        key = group_key(task)
+        key = get_group_key(task)
         group = self.groups.get(key)
         if group is not None and group.pop(task.id, None) is not None and not group:
             del self.groups[key]

@@ -1,11 +1,12 @@
-"""The guest agent: the first process of a host, which carries out the supervisor's orders there.
+"""The guest agent: PID 1 of a host container, which executes the supervisor's commands there.
 
     host (a container)
-    ├── guest agent      the stream to the supervisor; the end of the LAN's tunnel
-    └── one boot         its own network, processes and mounts; a power loss ends all of it
-        ├── dockerd      with the tasks' containers; in Docker's swarm, it is the node
-        └── node         simswarm's node, unless the host is in Docker's swarm
+    ├── guest agent      the stream to the supervisor; the endpoint of the LAN tunnel
+    └── one boot         network, PID and mount namespaces; a power loss destroys them
+        ├── dockerd      runs the task containers; in a real Docker swarm, it is the node
+        └── node         simswarm's node, unless the host is in a real Docker swarm
 
-The agent outlives every fault, so no fault hides a host from the supervisor. A boot has only the
-LAN, so tasks have no way out. Not here: the supervisor's side (`live/hosts/`).
+The agent survives every injected fault, so the supervisor can always reach the host. A boot is
+connected only to the LAN, so tasks have no external network access. The supervisor's side is
+implemented in `live/hosts/`.
 """

@@ -7,17 +7,19 @@ from typing import Any, NoReturn
 from simswarm.worlds.live.guest.agent import Agent
 
 
-def _end_after_bug(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> NoReturn:
-    """End the host, so that the supervisor loses its stream and gives no verdict."""
+def _exit_on_unhandled_exception(
+    loop: asyncio.AbstractEventLoop, context: dict[str, Any]
+) -> NoReturn:
+    """Exit the agent after an unhandled exception, which aborts the run without a verdict."""
     loop.default_exception_handler(context)
     os._exit(70)
 
 
-async def _run() -> NoReturn:
-    asyncio.get_running_loop().set_exception_handler(_end_after_bug)
+async def _run_agent() -> NoReturn:
+    asyncio.get_running_loop().set_exception_handler(_exit_on_unhandled_exception)
     await Agent().run()
-    os._exit(0)  # The kernel ends everything else with the container.
+    os._exit(0)  # The kernel kills the container's remaining processes.
 
 
 if __name__ == "__main__":
-    asyncio.run(_run())
+    asyncio.run(_run_agent())

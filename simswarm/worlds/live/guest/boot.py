@@ -1,7 +1,7 @@
-"""One boot of a host: a namespace of processes and mounts, and the programs in it.
+"""Manage the PID and mount namespaces and processes of a host container between reboots.
 
-Invariant: when its first process ends, the kernel kills all others, the tasks' containers among
-them, and drops their mounts. Only what is in `STATE` remains.
+Invariant: when the boot's init process exits, the kernel kills all its other processes, including
+task containers, and releases their mounts. Only the files in `STATE` persist.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from simswarm.files.userfiles import appending, make_folder, remove_file
+from simswarm.files.userfiles import make_folder, open_for_append, remove_file
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.background import spawn
+from simswarm.worlds.live.guest.commands import Program
 from simswarm.worlds.live.guest.lan import NAMESPACE
-from simswarm.worlds.live.guest.orders import Program
 
 STATE = Path("/state")
-"""The host's volume."""
+"""The mount point of the host's volume, which survives reboots."""
 DISK = STATE / "disk"
-"""The files that a node can lose: those of dockerd and of simswarm's node."""
+"""The data directory of dockerd and of simswarm's node, which is subject to data loss."""
 ENGINE_SOCKET = Path("/run/host/docker.sock")
-"""`/run/docker.sock` leads here, both inside a boot and outside."""
+"""The dockerd socket; `/run/docker.sock` links to it in both mount namespaces."""
 LOG_LINES = 5
 POLL_SECONDS = 0.05
 START_SECONDS = 600.0
@@ -50,22 +50,25 @@ ENGINE = (
     f"--host=unix://{ENGINE_SOCKET}",
     "--log-level=info",  # for `engine_roles.py`
 )
-_TOO_SLOW = "timeout waiting for containerd to start"
-_AFTER_CONTAINERD = f"""
+_CONTAINERD_TIMEOUT_MESSAGE = "timeout waiting for containerd to start"
+_START_CONTAINERD_FIRST = f"""
 echo 'disabled_plugins = ["cri"]' >/run/containerd.toml
 containerd --config /run/containerd.toml --root {DISK}/docker/containerd/daemon &
 until [ -S /run/containerd/containerd.sock ]; do kill -0 $! || exit 1; sleep 1; done
 exec "$@"
 """
-"""dockerd uses a containerd that runs; its own gets 15 s, too little on a slow machine."""
+"""Shell script that starts containerd and then dockerd, as a fallback on slow machines.
+
+dockerd reuses a running containerd, but waits only 15 s for one that it starts itself.
+"""
 
 
 class Boot:
-    """A host from its start to its loss of power."""
+    """The processes of a host between power-on and power-off."""
 
     def __init__(self, unshare: Process, on_exit: Callable[[Program, int], None]) -> None:
         self._unshare = unshare
-        self._init = _only_child(unshare.pid)
+        self._init = _find_only_child(unshare.pid)
         self._on_exit = on_exit
         self._is_slow = False
         self._programs: dict[Program, Process] = {}
@@ -73,10 +76,10 @@ class Boot:
 
     @classmethod
     async def begin(cls, on_exit: Callable[[Program, int], None]) -> Self:
-        """Create the namespaces. `on_exit` is told of each program that ends by itself.
+        """Create the namespaces. `on_exit` is called whenever a program exits on its own.
 
         Raises:
-            Unavailable: the host may not create namespaces or mounts.
+            Unavailable: The host is not permitted to create namespaces or mounts.
         """
         make_folder(ENGINE_SOCKET.parent)
         unshare = await asyncio.create_subprocess_exec(
@@ -87,29 +90,30 @@ class Boot:
             stdout=PIPE,
             stderr=STDOUT,
         )
-        assert unshare.stdout is not None, "it is a pipe"
+        assert unshare.stdout is not None, "expected stdout to be a pipe"
         first_line = await unshare.stdout.readline()
         if first_line != b"ready\n":
-            raise Unavailable(f"it can't boot: {first_line.decode(errors='replace').strip()}")
+            reason = first_line.decode(errors="replace").strip()
+            raise Unavailable(f"the host failed to boot: {reason}")
         return cls(unshare, on_exit)
 
     @property
     def root(self) -> Path:
-        """The files as the boot sees them; its processes are in `root / "proc"`."""
+        """The root directory of the host's mount namespace; `root / "proc"` is its procfs."""
         return Path(f"/proc/{self._init}/root")
 
     @property
     def programs(self) -> list[Program]:
-        """The programs that run."""
+        """The programs that are currently running."""
         return list(self._programs)
 
     def inside(self, *words: str) -> list[str]:
-        """Return the command line that runs a command in this boot."""
+        """Wrap a command line so that it runs in the host's current PID and mount namespaces."""
         return ["nsenter", f"--target={self._init}", "--net", "--pid", "--mount", "--ipc", *words]
 
     async def start(self, program: Program, command: Sequence[str]) -> None:
-        """Start a program; its output is added to its log."""
-        with appending(log_file(program)) as log:
+        """Start a program, and append its output to its log file."""
+        with open_for_append(get_log_path(program)) as log:
             process = await asyncio.create_subprocess_exec(
                 *self.inside(*command), stdin=DEVNULL, stdout=log, stderr=log
             )
@@ -120,55 +124,59 @@ class Boot:
         code = await process.wait()
         if self._programs.get(program) is not process:
             return
-        if program == "engine" and not self._is_slow and log_tail(program).endswith(_TOO_SLOW):
+        if (
+            program == "engine"
+            and not self._is_slow
+            and log_tail(program).endswith(_CONTAINERD_TIMEOUT_MESSAGE)
+        ):
             self._is_slow = True
-            await self.start(program, ("sh", "-c", _AFTER_CONTAINERD, "sh", *ENGINE))
+            await self.start(program, ("sh", "-c", _START_CONTAINERD_FIRST, "sh", *ENGINE))
         else:
             del self._programs[program]
             self._on_exit(program, code)
 
     async def start_engine(self) -> None:
-        """Start dockerd, unless it runs."""
+        """Start dockerd, unless it is already running."""
         if "engine" not in self._programs:
             remove_file(self.root / "run/docker.pid")
             await self.start("engine", ENGINE)
 
     async def wait_for_engine(self) -> str:
-        """Return the version of dockerd once it answers.
+        """Wait until dockerd responds, and return its version.
 
         Raises:
-            Unavailable: it has ended, or takes too long.
+            Unavailable: dockerd exited, or did not respond within `START_SECONDS`.
         """
-        return await self.wait_for("engine", _engine_version)
+        return await self.wait_for("engine", _fetch_engine_version)
 
-    async def wait_for(self, program: Program, ask: Callable[[], str]) -> str:
-        """Call `ask` in a thread until it raises no `OSError`, and return its result.
+    async def wait_for(self, program: Program, probe: Callable[[], str]) -> str:
+        """Retry `probe` in a thread until it succeeds, and return its result.
 
         Raises:
-            Unavailable: the program has ended, or takes too long.
+            Unavailable: The program exited, or did not respond within `START_SECONDS`.
         """
         loop = asyncio.get_running_loop()
-        limit = loop.time() + START_SECONDS
-        while program in self._programs and loop.time() < limit:
+        deadline = loop.time() + START_SECONDS
+        while program in self._programs and loop.time() < deadline:
             with contextlib.suppress(OSError, http.client.HTTPException):
-                return await asyncio.to_thread(ask)
+                return await asyncio.to_thread(probe)
             await asyncio.sleep(POLL_SECONDS)
-        raise Unavailable(f"its {program} did not start:\n{log_tail(program)}")
+        raise Unavailable(f"the {program} process did not start:\n{log_tail(program)}")
 
     def send_signal(self, program: Program, number: signal.Signals) -> None:
-        """Send a signal to a program, if it runs."""
+        """Send a signal to a program, if it is running."""
         if program in self._programs:
             _signal_child(self._programs[program], number)
 
     async def kill(self, program: Program) -> None:
-        """End a program with SIGKILL, and wait for that."""
+        """Kill a program with SIGKILL, and wait for it to exit."""
         process = self._programs.pop(program, None)
         if process is not None:
             _signal_child(process, signal.SIGKILL)
             await process.wait()
 
     async def end(self) -> None:
-        """Kill all processes, and return when the programs are dead."""
+        """Kill all processes started since power-on, and wait for the programs to exit."""
         processes, self._programs = list(self._programs.values()), {}
         os.kill(self._init, signal.SIGKILL)
         for process in processes:
@@ -176,28 +184,28 @@ class Boot:
         for process in processes:
             await process.wait()
 
-    async def wait_until_gone(self) -> None:
+    async def wait_until_torn_down(self) -> None:
         """Wait until the kernel has removed all processes and mounts, after `end`."""
         await self._unshare.wait()
 
 
-def log_file(program: Program) -> Path:
-    """Return the file with a program's output of all boots."""
+def get_log_path(program: Program) -> Path:
+    """Return the path of a program's log file, which persists across reboots."""
     return STATE / f"{program}.log"
 
 
 def log_tail(program: Program) -> str:
     """Return the last lines of a program's output."""
-    with appending(log_file(program)) as log:
+    with open_for_append(get_log_path(program)) as log:
         log.seek(0)
         return "\n".join(log.read().decode(errors="replace").splitlines()[-LOG_LINES:])
 
 
-def _only_child(pid: int) -> int:
-    """Return the child of a process.
+def _find_only_child(pid: int) -> int:
+    """Return the PID of a process's only child.
 
     Raises:
-        ProcessLookupError: it has none.
+        ProcessLookupError: The process has no child.
     """
     for status in Path("/proc").glob("[0-9]*/stat"):
         with contextlib.suppress(OSError):
@@ -209,23 +217,23 @@ def _only_child(pid: int) -> int:
 
 def _signal_child(nsenter: Process, number: signal.Signals) -> None:
     with contextlib.suppress(ProcessLookupError):
-        os.kill(_only_child(nsenter.pid), number)
-    # nsenter stops itself when its child stops, and then doesn't notice anything.
+        os.kill(_find_only_child(nsenter.pid), number)
+    # nsenter stops itself when its child stops, and must be resumed to reap the child.
     if number is not signal.SIGSTOP:
         with contextlib.suppress(ProcessLookupError):
             os.kill(nsenter.pid, signal.SIGCONT)
 
 
 def count_gossip_peers() -> int:
-    """Count the nodes that dockerd knows on the network `ingress`, with itself."""
-    return len(_ask_engine("/networks/ingress").get("Peers") or ())
+    """Count the peers that dockerd lists on the `ingress` network, including this node."""
+    return len(_get_engine_json("/networks/ingress").get("Peers") or ())
 
 
-def _engine_version() -> str:
-    return str(_ask_engine("/version")["Version"])
+def _fetch_engine_version() -> str:
+    return str(_get_engine_json("/version")["Version"])
 
 
-def _ask_engine(path: str) -> Any:
+def _get_engine_json(path: str) -> Any:
     with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
         connection.sock = socket.socket(socket.AF_UNIX)
         connection.sock.connect(str(ENGINE_SOCKET))

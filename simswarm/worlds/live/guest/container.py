@@ -1,6 +1,6 @@
-"""Prepare a host's container for a Docker engine of its own.
+"""Prepare a host container to run a nested Docker engine (Docker-in-Docker).
 
-Source: the steps that Docker-in-Docker needs (moby hack/dind), and cgroups(7).
+Source: moby hack/dind, and cgroups(7).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import contextlib
 from pathlib import Path
 
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET
-from simswarm.worlds.live.guest.commands import run
+from simswarm.worlds.live.guest.subprocesses import run
 
 _PREPARE = f"""
 # A container that isn't privileged has these mounts, but can't write to them.
@@ -33,16 +33,16 @@ ln -sf {ENGINE_SOCKET} /run/docker.sock
 
 
 async def prepare() -> None:
-    """Make control groups usable for the tasks' containers.
+    """Set up cgroups so that task containers can use them.
 
     Raises:
-        Unavailable: the container lacks the privileges for it.
+        Unavailable: The host container does not have the required privileges.
     """
     await run("sh", "-e", input=_PREPARE)
 
 
-def remove_control_groups() -> None:
-    """Remove the groups of a boot's containers, which outlive it. The kernel keeps those in use."""
+def remove_leftover_cgroups() -> None:
+    """Remove the container cgroups left over from before a reboot, except those in use."""
     root = Path("/sys/fs/cgroup")
     for pattern in ("docker/*/", "*/docker/*/"):  # cgroup v2, and v1
         for group in root.glob(pattern):

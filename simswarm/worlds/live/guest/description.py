@@ -1,4 +1,4 @@
-"""Give a host what its dockerd reports about it in Docker's own swarm."""
+"""Configure the hostname, labels and generic resources that dockerd reports to a real swarm."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import socket
 from pathlib import Path
 
 from simswarm.files.userfiles import make_folder, write_file
-from simswarm.worlds.live.guest.orders import Describe
+from simswarm.worlds.live.guest.commands import SetDescription
 
 ENGINE_CONFIG = Path("/etc/docker/daemon.json")
 
 
-def describe(order: Describe) -> None:
-    """Set the host name, and configure the next start of dockerd."""
-    socket.sethostname(order.hostname)
-    settings = {"labels": order.labels, "node-generic-resources": order.generic}
+def apply_host_description(command: SetDescription) -> None:
+    """Set the hostname, and write the `daemon.json` that dockerd reads at its next start."""
+    socket.sethostname(command.hostname)
+    settings = {"labels": command.labels, "node-generic-resources": command.generic}
     make_folder(ENGINE_CONFIG.parent)
-    write_file(ENGINE_CONFIG, json.dumps({key: one for key, one in settings.items() if one}))
+    write_file(ENGINE_CONFIG, json.dumps({key: value for key, value in settings.items() if value}))

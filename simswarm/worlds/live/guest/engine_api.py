@@ -1,4 +1,4 @@
-"""Talk to the dockerd of this host. Docker's client library takes too long to import."""
+"""A minimal Engine API client for this host's dockerd; the Docker SDK is too slow to import."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ from simswarm.worlds.live.guest.boot import ENGINE_SOCKET
 MAX_LINE_BYTES = 16 * 1024 * 1024
 
 
-async def answers(method: str, path: str, body: bytes = b"", /, **query: str) -> AsyncIterator[Any]:
-    """Send a request, and yield the JSON values of its answer as they arrive.
+async def stream(method: str, path: str, body: bytes = b"", /, **query: str) -> AsyncIterator[Any]:
+    """Send a request, and yield the JSON values in the response as they arrive.
 
     Raises:
-        OSError: the engine doesn't run, or has ended.
-        NotFound: it has no such object.
-        InvalidSpec: it refuses for another reason.
+        OSError: The engine is not running, or closed the connection.
+        NotFound: The engine responded with status 404.
+        InvalidSpec: The engine responded with another error status.
     """
     reader, writer = await asyncio.open_unix_connection(ENGINE_SOCKET, limit=MAX_LINE_BYTES)
     with contextlib.closing(writer):
-        # With HTTP/1.0 an answer has no chunks, and ends with its connection.
+        # An HTTP/1.0 response is not chunked, and ends when the connection closes.
         head = f"{method} {path}?{urlencode(query)} HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n"
         writer.write(head.encode() + body)
         try:
             status = int((await reader.readuntil(b"\r\n\r\n")).split()[1])
         except asyncio.IncompleteReadError:
-            raise ConnectionResetError("the engine has ended") from None
+            raise ConnectionResetError("the Docker engine closed the connection") from None
         if status >= 400:
             error = NotFound if status == 404 else InvalidSpec
             raise error((await reader.read()).decode(errors="replace").strip())
@@ -39,6 +39,6 @@ async def answers(method: str, path: str, body: bytes = b"", /, **query: str) ->
             yield json.loads(text)
 
 
-async def ask(method: str, path: str, body: bytes = b"", /, **query: str) -> list[Any]:
-    """Send a request, and return all values of its answer. It raises as `answers` does."""
-    return [value async for value in answers(method, path, body, **query)]
+async def request(method: str, path: str, body: bytes = b"", /, **query: str) -> list[Any]:
+    """Send a request, and return all JSON values in the response. See `stream` for errors."""
+    return [value async for value in stream(method, path, body, **query)]

@@ -1,7 +1,7 @@
-"""Read the roles of a manager of Docker's own swarm from the log of its dockerd.
+"""Extract the Raft role changes of a real Docker manager from its dockerd log.
 
-The Engine API shows no terms, and nothing at all without a leader. At the level `info`, dockerd
-logs every change of its Raft member:
+The Engine API does not expose Raft terms, and reports no roles while there is no leader. At log
+level `info`, dockerd logs every role change:
 
     time="2026-01-05T10:00:01.5Z" level=info msg="5c1a0f3c became leader at term 2" module=raft
 
@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from simswarm.worlds.live.guest.orders import LoggedRole, LoggedRoles
+from simswarm.worlds.live.guest.commands import LoggedRole, LoggedRoles
 
 _ROLE = re.compile(
     r'^time="([^"]+)" level=info msg="'
@@ -23,16 +23,19 @@ _ROLE = re.compile(
     re.MULTILINE,
 )
 _STEPS = {"Docker daemon": "started", "Stopping manager": "stopped"}
-"""dockerd logs the first one just before it starts its node, and may answer much later."""
+"""Log messages that mark the start of dockerd and the stop of its manager.
+
+dockerd logs "Docker daemon" just before it starts its swarm node; its API may respond much later.
+"""
 
 
-def read_roles(log: Path, position: int) -> LoggedRoles:
-    """Return the roles in the complete lines of a log after a position, in bytes."""
+def read_raft_role_changes(log: Path, position: int) -> LoggedRoles:
+    """Return the role changes in the complete log lines after the byte offset `position`."""
     with log.open("rb") as file:
         file.seek(position)
         lines, newline, _ = file.read().rpartition(b"\n")
-    found = _ROLE.findall(lines.decode(errors="replace"))
+    matches = _ROLE.findall(lines.decode(errors="replace"))
     roles = tuple(
-        LoggedRole(time, role or _STEPS[step], int(term or 0)) for time, role, term, step in found
+        LoggedRole(time, role or _STEPS[step], int(term or 0)) for time, role, term, step in matches
     )
     return LoggedRoles(roles, position + len(lines) + len(newline))

@@ -1,9 +1,9 @@
-"""Faults of links, as rules of the receiving host's kernel.
+"""Inject link faults with nftables rules on the host that receives the packets.
 
     tunnel ──> rules outside the boot ──> lan0 ──> rules in the boot: cut, loss, mtu
                  └──> relay (`relay.py`) ──┘
 
-Invariant: a peer's packets pass the relay only while one of its links has a fault that needs it.
+Invariant: a peer's packets go through the relay only while a fault on its links requires it.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import asyncio
 from collections.abc import Iterator, Sequence
 
 from simswarm.worlds.live.guest import lan
-from simswarm.worlds.live.guest.commands import run
-from simswarm.worlds.live.guest.orders import IncomingFault, JoinLAN
+from simswarm.worlds.live.guest.commands import IncomingFault, JoinLAN
 from simswarm.worlds.live.guest.relay import RELAY_PORT, SENDER_OFFSET, Relay, needs_relay
+from simswarm.worlds.live.guest.subprocesses import run
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS
 
@@ -22,42 +22,42 @@ _UDP_HEADER_BYTES = 8
 
 
 class LinkFaults:
-    """The faults of the links to this host, and the network of the boot that they apply to."""
+    """Applies faults to this host's incoming links, and manages its LAN network namespace."""
 
     def __init__(self) -> None:
         self.is_connected = False
-        self._wanted: tuple[IncomingFault, ...] = ()
-        self._in_boot, self._outside = ruleset(()), relay_ruleset(())
-        """The rules in force."""
+        self._faults: tuple[IncomingFault, ...] = ()
+        self._in_boot, self._outside = build_ruleset(()), build_relay_ruleset(())
+        """The currently installed rulesets, inside and outside the boot's namespace."""
         self._relay = Relay()
-        self._changing = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def use(self, faults: tuple[IncomingFault, ...]) -> None:
-        """Replace all faults. Of several changes in a row, only the last may take effect."""
-        self._wanted = faults
-        async with self._changing:
-            await self._apply()
+        """Replace all link faults. Rapid successive changes may be coalesced into the last."""
+        self._faults = faults
+        async with self._lock:
+            await self._apply_fault_rules()
 
     async def connect(self, peers: JoinLAN) -> None:
-        """Create the network of a new boot, with the faults in force."""
+        """Create the host's network namespace after power-on, and apply the active faults to it."""
         await self.disconnect()
-        async with self._changing:
+        async with self._lock:
             await lan.connect(peers)
-            self.is_connected, self._in_boot = True, ruleset(())
-            await self._apply()
+            self.is_connected, self._in_boot = True, build_ruleset(())
+            await self._apply_fault_rules()
 
     async def disconnect(self) -> None:
-        """Delete the network of the last boot, if it is still there."""
-        async with self._changing:
+        """Delete the network namespace left over from before the last power-off, if any."""
+        async with self._lock:
             if self.is_connected:
                 self.is_connected = False
                 await lan.disconnect()
 
-    async def _apply(self) -> None:
-        faults = self._wanted
-        in_boot, outside = ruleset(faults), relay_ruleset(faults)
+    async def _apply_fault_rules(self) -> None:
+        faults = self._faults
+        in_boot, outside = build_ruleset(faults), build_relay_ruleset(faults)
         if self.is_connected and in_boot != self._in_boot:
-            await run(*lan.on_lan("nft", "-f", "-"), input=in_boot)
+            await run(*lan.wrap_in_lan_namespace("nft", "-f", "-"), input=in_boot)
             self._in_boot = in_boot
         await self._relay.use(faults)
         if outside != self._outside:
@@ -65,9 +65,9 @@ class LinkFaults:
             self._outside = outside
 
 
-def ruleset(faults: Sequence[IncomingFault]) -> str:
-    """Return the text for `nft -f` that replaces the rules in a boot."""
-    sorting = [
+def build_ruleset(faults: Sequence[IncomingFault]) -> str:
+    """Return the `nft -f` script that replaces the fault rules in the LAN's network namespace."""
+    dispatch_rules = [
         f"{protocol} {end} {port} goto {kind}_packets"
         for (protocol, port), kind in lan.KIND_OF_PORT.items()
         for end in ("sport", "dport")
@@ -75,17 +75,19 @@ def ruleset(faults: Sequence[IncomingFault]) -> str:
     incoming = [
         "type filter hook prerouting priority -300;",
         f'iifname != "{lan.DEVICE}" accept',
-        *sorting,
+        *dispatch_rules,
         f"goto {lan.OTHER_KIND}_packets",
     ]
     chains = {
-        f"{kind}_packets": [rule for one in faults if one.kind == kind for rule in _rules(one)]
+        f"{kind}_packets": [
+            rule for fault in faults if fault.kind == kind for rule in _generate_drop_rules(fault)
+        ]
         for kind in LINK_KINDS
     }
-    return _table("faults", {**chains, "incoming": incoming})
+    return _format_nft_table("faults", {**chains, "incoming": incoming})
 
 
-def _rules(incoming: IncomingFault) -> Iterator[str]:
+def _generate_drop_rules(incoming: IncomingFault) -> Iterator[str]:
     source, fault = f"ip saddr {lan.lan_address(incoming.peer)}", incoming.fault
     if fault.loss >= MILLION:
         yield f"{source} drop"
@@ -98,18 +100,18 @@ def _rules(incoming: IncomingFault) -> Iterator[str]:
         yield f"{source} meta length > {fault.mtu + headers} drop"
 
 
-def relay_ruleset(faults: Sequence[IncomingFault]) -> str:
-    """Return the text for `nft -f` that sends some peers' packets to the relay, and no others."""
+def build_relay_ruleset(faults: Sequence[IncomingFault]) -> str:
+    """Return the `nft -f` script that redirects packets to the relay, for peers that need it."""
     sender = f"@th,{8 * (_UDP_HEADER_BYTES + SENDER_OFFSET)},16"
     rules = [
         f"udp dport {lan.TUNNEL_PORT} {sender} {peer} udp dport set {RELAY_PORT}"
-        for peer in sorted({one.peer for one in faults if needs_relay(one)})
+        for peer in sorted({fault.peer for fault in faults if needs_relay(fault)})
     ]
     head = ["type filter hook input priority 100;", 'iifname "lo" accept']
-    return _table("relay", {"incoming": [*head, *rules]})
+    return _format_nft_table("relay", {"incoming": [*head, *rules]})
 
 
-def _table(name: str, chains: dict[str, list[str]]) -> str:
+def _format_nft_table(name: str, chains: dict[str, list[str]]) -> str:
     lines = [f"table inet {name}", f"delete table inet {name}", f"table inet {name} {{"]
     for chain, rules in chains.items():
         lines += [f"  chain {chain} {{", *(f"    {rule}" for rule in rules), "  }"]

@@ -1,20 +1,20 @@
-"""Create the sources of bind mounts in a host."""
+"""Create the source directories of bind mounts on a host."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterable
 
-from simswarm.worlds.live.guest.commands import run
+from simswarm.worlds.live.guest.subprocesses import run
 
 
-async def make_folders(paths: Iterable[str]) -> None:
-    """Create empty folders to which any user of a container may write, where there is nothing.
+async def make_directories(paths: Iterable[str]) -> None:
+    """Create a world-writable directory at each path that does not exist yet.
 
     Raises:
-        Unavailable: one can't be created.
+        Unavailable: A directory cannot be created.
     """
-    # The kernel's paths can't be created; the engine reports those that are missing.
+    # Paths in procfs and sysfs can't be created; the engine reports them if they are missing.
     wanted = (path for path in paths if not path.startswith(("/proc/", "/sys/")))
     if missing := [path for path in wanted if not os.path.lexists(path)]:
         await run("mkdir", "--parents", "--mode=777", "--", *missing)

@@ -1,10 +1,10 @@
-"""The LAN of the hosts: one VXLAN segment, on one machine or across several.
+"""The LAN that connects the hosts: one VXLAN segment, on one machine or across several.
 
     boot: lan0 ──VXLAN──> the container's eth0 ──> a peer's container, or its machine's port
 
-`lan0` is created outside the boot and then moved into it, so the tunnel's own packets leave by the
-container's network, which the boot can't reach. There is no ARP and no flooding: a host's MAC
-address follows from its number.
+`lan0` is created outside the boot and then moved into it, so the encapsulated packets leave through
+the container's network, which the boot can't reach. There is no ARP and no flooding: a host's MAC
+address is derived from its number.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ import re
 from ipaddress import IPv4Network
 
 from simswarm.worlds.live.guest import outside
-from simswarm.worlds.live.guest.commands import ip, run
-from simswarm.worlds.live.guest.orders import JoinLAN
+from simswarm.worlds.live.guest.commands import JoinLAN
+from simswarm.worlds.live.guest.subprocesses import ip, run
 from simswarm.worlds.sim.network.faults import LinkKind
 
 NETWORK = IPv4Network("198.19.0.0/16")
-"""Reserved for benchmarks (RFC 2544), so no stack or machine uses it."""
+"""The LAN's subnet. It is reserved for benchmarks (RFC 2544), which avoids conflicts."""
 DEVICE = "lan0"
 VXLAN_BYTES = 50
 MTU = 1500 - VXLAN_BYTES
 TUNNEL_PORT = 14789
 NAMESPACE = "boot"
-"""The network namespace of the present boot: `ip netns exec boot …`."""
+"""The name of the host's LAN network namespace, which is recreated at every power-on."""
 NODE_PORT = 2377
 GOSSIP_PORT = 7946
 KIND_OF_PORT: dict[tuple[str, int], LinkKind] = {
@@ -34,29 +34,29 @@ KIND_OF_PORT: dict[tuple[str, int], LinkKind] = {
     ("tcp", GOSSIP_PORT): "gossip",
     ("udp", GOSSIP_PORT): "gossip",
 }
-"""The kind of the packets from or to a port, for faults with `only`."""
+"""The traffic kind for each protocol and port, used by faults that set `only`."""
 OTHER_KIND: LinkKind = "overlay"
-"""All other packets are the requests of containers: in VXLAN, or to published ports."""
+"""The kind of all other packets: container traffic, in VXLAN or to published ports."""
 ROUND_TRIPS = 20
 
 
 def lan_address(number: int) -> str:
-    """Return the address of a host; the first has number 1."""
+    """Return the LAN IP address of the host with this number (starting at 1)."""
     return str(NETWORK[number])
 
 
 def mac_address(number: int) -> str:
-    """Return the MAC address of a host, which it keeps over boots."""
+    """Return the MAC address of a host, which is stable across reboots."""
     return f"02:53:00:00:{number >> 8:02x}:{number & 0xFF:02x}"
 
 
-def on_lan(*words: str) -> list[str]:
-    """Return the command line that runs a command in the network of the present boot."""
+def wrap_in_lan_namespace(*words: str) -> list[str]:
+    """Wrap a command line so that it runs in the host's LAN network namespace."""
     return ["nsenter", f"--net=/run/netns/{NAMESPACE}", *words]
 
 
 async def connect(lan: JoinLAN) -> None:
-    """Create a network namespace for a boot, with links to the LAN and to the outside client."""
+    """Create the host's network namespace, and connect it to the LAN and the external client."""
     await ip(
         f"netns add {NAMESPACE}",
         f"link add {DEVICE} address {mac_address(lan.number)} mtu {MTU} "
@@ -69,14 +69,14 @@ async def connect(lan: JoinLAN) -> None:
         f"link set {DEVICE} up",
         namespace=NAMESPACE,
     )
-    # The relay needs packets as on a wire: with checksums, and no larger than the MTU.
-    await run(*on_lan("ethtool", "--offload", DEVICE, "tx", "off"))
-    await use_peers(lan)
+    # Disable offloading: the relay needs packets with checksums, and no larger than the MTU.
+    await run(*wrap_in_lan_namespace("ethtool", "--offload", DEVICE, "tx", "off"))
+    await install_peer_entries(lan)
     await outside.connect(NAMESPACE, lan_address(lan.number))
 
 
-async def use_peers(lan: JoinLAN) -> None:
-    """Tell the boot's kernel where its peers are."""
+async def install_peer_entries(lan: JoinLAN) -> None:
+    """Install static ARP and VXLAN forwarding entries for the host's peers."""
     peers = [peer for peer in lan.peers if peer.number != lan.number]
     neighbours = (
         f"neighbour replace {lan_address(peer.number)} lladdr {mac_address(peer.number)} "
@@ -92,20 +92,20 @@ async def use_peers(lan: JoinLAN) -> None:
 
 
 async def measure_round_trips(peer: int) -> list[float]:
-    """Ping a peer `ROUND_TRIPS` times, and return the seconds that each answer took."""
+    """Ping a peer `ROUND_TRIPS` times, and return the round-trip times in seconds."""
     ping = f"busybox ping -c {ROUND_TRIPS} -i 0.01 -W 1 {lan_address(peer)}"
-    output = await run(*on_lan("sh", "-c", f"{ping} || [ $? = 1 ]"))  # 1: no answer at all
+    output = await run(*wrap_in_lan_namespace("sh", "-c", f"{ping} || [ $? = 1 ]"))  # 1: no replies
     times = re.findall(r"time=([\d.]+) ms$", output, re.MULTILINE)
     return [round(float(milliseconds) / 1000, 6) for milliseconds in times]
 
 
-async def go_silent() -> None:
-    """Stop sending, so that peers don't hear of the connections that a power loss ends."""
+async def bring_links_down() -> None:
+    """Bring the links down, so that peers receive no FIN or RST when the host loses power."""
     await ip(f"link set {DEVICE} down", f"link set {outside.DEVICE} down", namespace=NAMESPACE)
 
 
 async def disconnect() -> None:
-    """Delete the boot's network namespace."""
+    """Delete the host's LAN network namespace."""
     await ip(f"link delete {DEVICE}", namespace=NAMESPACE)
     await outside.disconnect(NAMESPACE)
     await ip(f"netns delete {NAMESPACE}")

@@ -1,4 +1,4 @@
-"""Tell from the kernel's tables whether a container accepts TCP connections from others."""
+"""Detect whether a container is listening for TCP connections, using `/proc/net/tcp`."""
 
 from __future__ import annotations
 
@@ -12,16 +12,19 @@ _LISTEN = "0A"
 
 
 def is_listening(process: Path, *, shares_network: bool) -> bool:
-    """True if a container listens on more than loopback, where Docker's resolver does.
+    """Return True if a container listens on a non-loopback address.
+
+    Loopback addresses are ignored because Docker's embedded DNS server listens there.
 
     Args:
-        process: The folder of its first process in `/proc`.
-        shares_network: It is on the host's network, where other programs listen too.
+        process: The `/proc` directory of the container's init process.
+        shares_network: True if the container uses the host's network, where other programs listen
+            too.
     """
     sockets: set[str] = set()
     for table in ("net/tcp", "net/tcp6"):
         with contextlib.suppress(OSError):
-            sockets.update(listening_sockets((process / table).read_text()))
+            sockets.update(parse_listening_sockets((process / table).read_text()))
     if not shares_network:
         return bool(sockets)
     with contextlib.suppress(OSError):
@@ -30,15 +33,15 @@ def is_listening(process: Path, *, shares_network: bool) -> bool:
     return False
 
 
-def listening_sockets(table: str) -> Iterator[str]:
-    """Yield `socket:[INODE]` for each socket of `/proc/net/tcp` that others can connect to."""
+def parse_listening_sockets(table: str) -> Iterator[str]:
+    """Yield `socket:[INODE]` for each non-loopback listening socket in `/proc/net/tcp`."""
     for row in table.splitlines()[1:]:
         columns = row.split()
-        if columns[3] == _LISTEN and not _is_loopback(columns[1].partition(":")[0]):
+        if columns[3] == _LISTEN and not _is_loopback_address(columns[1].partition(":")[0]):
             yield f"socket:[{columns[9]}]"
 
 
-def _is_loopback(digits: str) -> bool:
+def _is_loopback_address(digits: str) -> bool:
     words = (int(digits[start : start + 8], 16) for start in range(0, len(digits), 8))
     address = ip_address(b"".join(word.to_bytes(4, sys.byteorder) for word in words))
     if isinstance(address, IPv6Address) and address.ipv4_mapped:

@@ -1,11 +1,12 @@
-"""Carry many connections over one stream.
+"""Multiplex many connections (channels) over a single byte stream.
 
     frame = channel (4 bytes), length (4 bytes), content
 
-The supervisor opens a channel with a frame that names its target. An empty frame ends one
+The supervisor opens a channel with a frame that names its target. An empty frame closes one
 direction of a channel. Each end of a channel is an ordinary socket.
 
-Invariant: a slow reader of one channel delays no other; what it hasn't read waits in memory.
+Invariant: a slow reader on one channel does not delay the others; its unread data is buffered in
+memory.
 """
 
 from __future__ import annotations
@@ -23,15 +24,20 @@ CHUNK_BYTES = 64 * 1024
 
 
 class Multiplexer:
-    """One end of a stream. All methods must be called in the thread of its event loop."""
+    """One end of a multiplexed stream. Call its methods only from the event loop's thread."""
 
     def __init__(
         self,
         send: Callable[[bytes], None],
         connect: Callable[[str], socket.socket] | None = None,
     ) -> None:
-        """`connect` returns a socket to the target of a channel that the other end opens, or raises
-        `OSError`."""
+        """Create one end of the stream.
+
+        Args:
+            send: Callback that writes bytes to the stream.
+            connect: Callback for channels that the other end opens. It returns a socket connected
+                to the named target, or raises `OSError`.
+        """
         self._send = send
         self._connect = connect
         self._received = bytearray()
@@ -40,13 +46,13 @@ class Multiplexer:
         self._tasks: dict[int, asyncio.Task[None]] = {}
 
     def open(self, target: str, local: socket.socket) -> None:
-        """Connect a socket to a target at the other end. It is closed with the channel."""
+        """Open a channel from a local socket to a remote target; the channel owns the socket."""
         self._last_channel += 1
         self._send_frame(self._last_channel, target.encode())
-        self._attach(self._last_channel, local)
+        self._attach_socket(self._last_channel, local)
 
     def feed(self, data: bytes) -> None:
-        """Take bytes from the stream."""
+        """Process bytes received from the stream."""
         self._received += data
         while len(self._received) >= _HEADER.size:
             channel, length = _HEADER.unpack_from(self._received)
@@ -74,32 +80,32 @@ class Multiplexer:
         elif channel > self._last_channel and self._connect is not None:
             self._last_channel = channel
             try:
-                self._attach(channel, self._connect(content.decode()))
+                self._attach_socket(channel, self._connect(content.decode()))
             except OSError:
                 self._send_frame(channel, b"")
 
-    def _attach(self, channel: int, local: socket.socket) -> None:
+    def _attach_socket(self, channel: int, local: socket.socket) -> None:
         local.setblocking(False)
         self._inboxes[channel] = asyncio.Queue()
-        self._tasks[channel] = spawn(self._relay(channel, local))
+        self._tasks[channel] = spawn(self._relay_both_directions(channel, local))
 
-    async def _relay(self, channel: int, local: socket.socket) -> None:
+    async def _relay_both_directions(self, channel: int, local: socket.socket) -> None:
         try:
             async with asyncio.TaskGroup() as directions:
-                directions.create_task(self._relay_out(channel, local))
-                directions.create_task(self._relay_in(channel, local))
+                directions.create_task(self._relay_socket_to_stream(channel, local))
+                directions.create_task(self._relay_stream_to_socket(channel, local))
         finally:
             local.close()
             del self._inboxes[channel], self._tasks[channel]
 
-    async def _relay_out(self, channel: int, local: socket.socket) -> None:
+    async def _relay_socket_to_stream(self, channel: int, local: socket.socket) -> None:
         loop = asyncio.get_running_loop()
         with contextlib.suppress(OSError):
             while content := await loop.sock_recv(local, CHUNK_BYTES):
                 self._send_frame(channel, content)
         self._send_frame(channel, b"")
 
-    async def _relay_in(self, channel: int, local: socket.socket) -> None:
+    async def _relay_stream_to_socket(self, channel: int, local: socket.socket) -> None:
         loop = asyncio.get_running_loop()
         while content := await self._inboxes[channel].get():
             with contextlib.suppress(OSError):

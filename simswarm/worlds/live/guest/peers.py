@@ -1,4 +1,4 @@
-"""Let only its peers reach a host's container, and check that they do."""
+"""Firewall a host container so that only its peers can reach it, and check connectivity."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ import contextlib
 from collections.abc import Sequence
 
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.guest.commands import run
+from simswarm.worlds.live.guest.commands import Peer
 from simswarm.worlds.live.guest.lan import MTU, NAMESPACE, lan_address
-from simswarm.worlds.live.guest.orders import Peer
+from simswarm.worlds.live.guest.subprocesses import run
 
 ATTEMPTS = 4
 FULL_SIZE = MTU - 28
-"""The content of a ping that fills a packet of the LAN."""
+"""The ping payload size that fills the LAN's MTU, after the IP and ICMP headers."""
 
 
-def ruleset(peers: Sequence[Peer]) -> str:
-    """Return the text for `nft -f` that drops all but the peers' datagrams.
+def build_ruleset(peers: Sequence[Peer]) -> str:
+    """Return the `nft -f` script that drops incoming traffic other than UDP from peers.
 
-    The packets of a peer on another machine come from that machine's address.
+    Packets from a peer on another machine have that machine's source address.
     """
     addresses = ", ".join(sorted({peer.address for peer in peers}))
     return (
@@ -37,16 +37,20 @@ def ruleset(peers: Sequence[Peer]) -> str:
 
 
 async def admit(peers: Sequence[Peer]) -> None:
-    """Close the container to everybody else."""
-    await run("nft", "-f", "-", input=ruleset(peers))
+    """Install the firewall rules that admit only these peers."""
+    await run("nft", "-f", "-", input=build_ruleset(peers))
 
 
-async def largest_packets(numbers: Sequence[int]) -> list[int]:
-    """Ping hosts on the LAN. Return for each `FULL_SIZE`, 1 if only small pings return, or 0."""
-    return list(await asyncio.gather(*map(_largest_packet, numbers)))
+async def probe_max_ping_payloads(numbers: Sequence[int]) -> list[int]:
+    """Ping the given hosts, and return the largest payload size that reaches each of them.
+
+    The size is `FULL_SIZE` if full-size packets get through, 1 if only small ones do, and 0 if the
+    host is unreachable.
+    """
+    return list(await asyncio.gather(*map(_probe_max_ping_payload, numbers)))
 
 
-async def _largest_packet(number: int) -> int:
+async def _probe_max_ping_payload(number: int) -> int:
     ping = ("ip", "netns", "exec", NAMESPACE, "busybox", "ping", "-c1", "-W2")
     for size in (FULL_SIZE, 1):
         for _ in range(ATTEMPTS):

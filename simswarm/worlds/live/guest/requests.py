@@ -1,12 +1,12 @@
-"""Send the HTTP requests of `traffic`, from outside the swarm or from a task's container.
+"""Send the HTTP requests of a scenario's `traffic`, from outside the swarm or from a container.
 
-    the container's resolver ──> handshake ──> GET ──> answer
-    └────── not on a kept connection ────┘
+    DNS lookup ──> TCP handshake ──> GET ──> response
+    └ skipped if reusing a connection ┘
 
-Invariant: a request that says nothing about the swarm, because this agent was stalled or its
-container has ended, is reported as not measured: neither as a failure nor as a success.
+Invariant: if this agent stalled or the sending container exited, the request is reported as
+unmeasured, and counts neither as a failure nor as a success.
 
-Not here: choosing the entry node, retries and counting (`live/`).
+Choosing the entry node, retries and statistics are implemented in `live/`.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import outside
-from simswarm.worlds.live.guest.http_answers import Answer, read_answer
-from simswarm.worlds.live.guest.orders import RequestResult, SendRequest
-from simswarm.worlds.live.guest.sockets import DNS_PORT, Namespace, look_up, name_server
-from simswarm.worlds.live.stand_in.messages import CAUSE, UPSTREAM
+from simswarm.worlds.live.guest.commands import RequestResult, SendRequest
+from simswarm.worlds.live.guest.http_responses import Response, read_response
+from simswarm.worlds.live.guest.sockets import DNS_PORT, Namespace, look_up, parse_name_server
+from simswarm.worlds.live.stub.messages import CAUSE, UPSTREAM
 from simswarm.worlds.sim.traffic.requests import (
     NO_ROUTE,
     REFUSED,
@@ -39,11 +39,11 @@ from simswarm.worlds.sim.traffic.requests import (
 )
 
 LONGEST_DELAY: Duration = SECOND // 2
-"""A request that simswarm itself delays by more than this is not measured."""
-TOO_SLOW = "this machine was too slow to send or receive them in time"
-CLIENT_ENDED = "the container that was to send them had ended"
-NOT_HTTP = "the server doesn't answer in HTTP"
-_PULSE_SECONDS = 0.1
+"""The maximum event loop stall during a request; a longer stall invalidates the measurement."""
+TOO_SLOW = "this machine was too slow to send or receive the requests in time"
+CLIENT_ENDED = "the client container had exited"
+NOT_HTTP = "the server's response is not valid HTTP"
+_TICK_SECONDS = 0.1
 _ERRORS = {
     errno.ECONNREFUSED: REFUSED,
     errno.ECONNRESET: RESET,
@@ -53,12 +53,12 @@ _ERRORS = {
     errno.EHOSTUNREACH: NO_ROUTE,
     errno.ENETUNREACH: NO_ROUTE,
 }
-"""Other errors of the system are the client's own."""
+"""The simulator's message for each network errno. Other errors are client-side failures."""
 
 
 @dataclass(slots=True, eq=False)
 class Connection:
-    """An open connection."""
+    """An open TCP connection to a server."""
 
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
@@ -68,53 +68,53 @@ class Connection:
 
     @property
     def is_closed(self) -> bool:
-        """True if the server has closed or reset it."""
+        """True if the server has closed or reset the connection."""
         return self.reader.at_eof() or self.writer.is_closing()
 
 
 class Requests:
-    """The requests that this host sends."""
+    """Sends this host's HTTP requests, and keeps their persistent connections."""
 
     def __init__(self, find_process: Callable[[str], Path | None]) -> None:
-        """`find_process` returns the folder in `/proc` of a task's container, if that runs."""
+        """`find_process` returns the `/proc` directory of a task's running container, or None."""
         self._find_process = find_process
         self._outside = Namespace(outside.NAMESPACE_FILE)
-        self._kept: dict[str, Connection] = {}
-        self._pulse: asyncio.Task[None] | None = None
-        self._last_pulse: Instant = 0
+        self._persistent: dict[str, Connection] = {}
+        self._stall_detector: asyncio.Task[None] | None = None
+        self._last_tick: Instant = 0
         self._last_stall: Instant = 0
         """The time at which this agent's last stall ended."""
 
-    async def send(self, order: SendRequest) -> RequestResult:
-        """Send a request, and return its result when it has ended."""
-        if self._pulse is None:
-            self._last_pulse = time.monotonic_ns()
-            self._pulse = spawn(self._watch_for_stalls())
-        self._note_pulse()
+    async def send(self, command: SendRequest) -> RequestResult:
+        """Send a request, wait for it to complete, and return the result."""
+        if self._stall_detector is None:
+            self._last_tick = time.monotonic_ns()
+            self._stall_detector = spawn(self._detect_event_loop_stalls())
+        self._record_event_loop_tick()
         sent, client = time.monotonic_ns(), Sender(self._outside)
-        if order.task:
-            process = self._find_process(order.task)
+        if command.task:
+            process = self._find_process(command.task)
             if process is None:
                 return RequestResult(sent, unmeasured=CLIENT_ENDED)
             client = Sender(Namespace(process / "ns/net"), process / "root/etc/resolv.conf")
-        result = await Exchange(order, client, self._kept).run()
-        self._note_pulse()
+        result = await Exchange(command, client, self._persistent).run()
+        self._record_event_loop_tick()
         if self._last_stall > sent:
             return replace(result, unmeasured=TOO_SLOW)
-        if order.task and (result.error or result.unmeasured) and not client.namespace.exists:
+        if command.task and (result.error or result.unmeasured) and not client.namespace.exists:
             return replace(result, unmeasured=CLIENT_ENDED)
         return result
 
-    async def _watch_for_stalls(self) -> None:
+    async def _detect_event_loop_stalls(self) -> None:
         while True:
-            await asyncio.sleep(_PULSE_SECONDS)
-            self._note_pulse()
+            await asyncio.sleep(_TICK_SECONDS)
+            self._record_event_loop_tick()
 
-    def _note_pulse(self) -> None:
+    def _record_event_loop_tick(self) -> None:
         now = time.monotonic_ns()
-        if now - self._last_pulse > LONGEST_DELAY:
+        if now - self._last_tick > LONGEST_DELAY:
             self._last_stall = now
-        self._last_pulse = now
+        self._last_tick = now
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,25 +123,27 @@ class Sender:
 
     namespace: Namespace
     resolv_conf: Path | None = None
-    """None: it is given addresses, not names."""
+    """The sender's `resolv.conf`, or None if it connects only to IP addresses."""
 
 
 class Exchange:
-    """One request and its answer."""
+    """A single HTTP request and its response."""
 
-    def __init__(self, order: SendRequest, client: Sender, kept: dict[str, Connection]) -> None:
-        self._order, self._client, self._kept = order, client, kept
+    def __init__(
+        self, command: SendRequest, client: Sender, persistent: dict[str, Connection]
+    ) -> None:
+        self._order, self._client, self._persistent = command, client, persistent
         self._sent = time.monotonic_ns()
         self._connection: Connection | None = None
-        self._answer: Answer | None = None
+        self._response: Response | None = None
         self._address = self._broken = ""
 
     async def run(self) -> RequestResult:
-        """Send the request and wait for its end."""
+        """Send the request, and wait until it completes, fails or times out."""
         error = unmeasured = ""
         try:
             async with asyncio.timeout(self._order.timeout / SECOND):
-                error = await self._exchange()
+                error = await self._perform_request()
         except TimeoutError:
             error = TIMED_OUT
         except asyncio.IncompleteReadError:
@@ -151,69 +153,68 @@ class Exchange:
         except OSError as failure:
             error = _ERRORS.get(failure.errno or errno.ECONNRESET, "")
             unmeasured = "" if error else f"the client failed: {failure.strerror}"
-        latency, answer, connection = (
-            time.monotonic_ns() - self._sent,
-            self._answer,
-            self._connection,
-        )
-        self._release(error if answer is None else "")
-        headers = {} if answer is None else answer.headers
+        latency = time.monotonic_ns() - self._sent
+        response, connection = self._response, self._connection
+        self._release_connection(error if response is None else "")
+        headers = {} if response is None else response.headers
         return RequestResult(
             self._sent,
             latency,
             error,
             unmeasured,
             address=self._address,
-            status=0 if answer is None else answer.status,
+            status=0 if response is None else response.status,
             upstream=headers.get(UPSTREAM, ""),
             cause=headers.get(CAUSE, ""),
             age=0 if connection is None else max(0, self._sent - connection.opened),
             broken=self._broken,
-            is_kept=self._order.keep in self._kept,
+            is_kept=self._order.keep in self._persistent,
         )
 
-    async def _exchange(self) -> str:
-        """Return the error, unless it raises one."""
-        self._answer = await self._ask_on_kept_connection()
-        if self._answer is None:
+    async def _perform_request(self) -> str:
+        """Perform the request; return an error message or "". Network errors are raised."""
+        self._response = await self._send_on_persistent_connection()
+        if self._response is None:
             self._address = await self._find_address()
             if not self._address:
                 return UNKNOWN_HOST
-            self._connection = await self._connect()
+            self._connection = await self._open_connection()
             if not self._order.head:
                 return ""
             if self._order.keep:
-                self._kept.setdefault(self._order.keep, self._connection)
-            self._answer = await self._ask(self._connection)
-        return SERVER_ERROR if self._answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR else ""
+                self._persistent.setdefault(self._order.keep, self._connection)
+            self._response = await self._send_request(self._connection)
+        return SERVER_ERROR if self._response.status >= HTTPStatus.INTERNAL_SERVER_ERROR else ""
 
-    async def _ask_on_kept_connection(self) -> Answer | None:
-        """Return None if there is no idle connection, or if it broke before the request arrived.
+    async def _send_on_persistent_connection(self) -> Response | None:
+        """Send the request on an idle persistent connection, and return the response.
 
-        A server that dies after reading the request closes the connection, and doesn't reset it.
+        Return None if there is no such connection, or if it broke before the server received the
+        request. A server that dies after reading the request closes the connection instead of
+        resetting it.
         """
-        connection = self._kept.get(self._order.keep)
+        connection = self._persistent.get(self._order.keep)
         if connection is None or connection.is_busy:
             return None
         self._connection, self._address, connection.is_busy = connection, connection.address, True
         try:
             if not connection.is_closed:
-                return await self._ask(connection)
+                return await self._send_request(connection)
         except ConnectionError:
             pass
-        self._release(RESET)
+        self._release_connection(RESET)
         return None
 
     async def _find_address(self) -> str:
         resolv_conf = self._client.resolv_conf
         if resolv_conf is None:
             return self._order.host
-        server = name_server(resolv_conf.read_text(errors="replace"))
+        server = parse_name_server(resolv_conf.read_text(errors="replace"))
         with self._client.namespace.open_socket(socket.SOCK_DGRAM) as udp:
             addresses = await look_up(udp, (server, DNS_PORT), self._order.host)
         return random.choice(addresses) if addresses else ""
 
-    async def _connect(self) -> Connection:
+    async def _open_connection(self) -> Connection:
         tcp = self._client.namespace.open_socket(socket.SOCK_STREAM)
         try:
             await asyncio.get_running_loop().sock_connect(tcp, (self._address, self._order.port))
@@ -223,19 +224,19 @@ class Exchange:
         reader, writer = await asyncio.open_connection(sock=tcp)
         return Connection(reader, writer, self._address, time.monotonic_ns())
 
-    async def _ask(self, connection: Connection) -> Answer:
+    async def _send_request(self, connection: Connection) -> Response:
         connection.writer.write(self._order.head.encode())
-        return await read_answer(connection.reader)
+        return await read_response(connection.reader)
 
-    def _release(self, error: str) -> None:
-        """Keep the connection for the next request or close it; `error` has broken it."""
+    def _release_connection(self, error: str) -> None:
+        """Keep the connection for reuse, or close it; `error` is the reason if it broke."""
         connection, self._connection = self._connection, None
         if connection is None:
             return
-        if self._kept.get(self._order.keep) is connection:
-            if self._answer is not None and self._answer.keeps_connection:
+        if self._persistent.get(self._order.keep) is connection:
+            if self._response is not None and self._response.is_keep_alive:
                 connection.is_busy = False
                 return
-            del self._kept[self._order.keep]
+            del self._persistent[self._order.keep]
             self._broken = error
         connection.writer.close()

@@ -1,6 +1,6 @@
-"""Draw the times of one stand-in from its image's behaviour, by the rules of the simulation.
+"""Sample a stub container's timings from its image's behaviour, as the simulation does.
 
-Source: `sim/machine/engine.py` (`_on_started`, `_time_until_ready`, `_terminate`).
+Source: `sim/machine/engine.py` (`_on_started`, `_time_until_ready`, `_terminate_container`).
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from itertools import islice
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.guest.orders import Service
-from simswarm.worlds.live.guest.stand_in_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
-from simswarm.worlds.live.stand_in.role import Life
+from simswarm.worlds.live.guest.commands import Service
+from simswarm.worlds.live.guest.stub_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
+from simswarm.worlds.live.stub.role import Lifecycle
 from simswarm.worlds.sim.distributions import U32, Distribution, Fixed, sampler
 from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START
 from simswarm.worlds.sim.machine.containers import Container
@@ -23,39 +23,41 @@ from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand, health_chec
 
 CHECK_SECONDS = 30.0
 """Docker's default for the interval and for the timeout of a health check."""
-TRIED_STEPS = 100
-"""A command counts as understood if this many of its pauses and outputs are."""
+MAX_TRIAL_STEPS = 100
+"""The number of steps (sleeps and outputs) interpreted to decide if a command is supported."""
 
 
-def life_of(
+def sample_lifecycle(
     config: ContainerConfig, behaviour: ImageBehaviour, started: Instant, service: Service
-) -> Life:
-    """Draw the life of a container.
+) -> Lifecycle:
+    """Sample the times at which a stub container listens, becomes healthy and exits.
 
     Args:
-        config: It has the service's own `command` and `args`, and the engine's health check.
-        behaviour: That of its image.
-        started: The time of its start, on the monotonic clock.
-        service: That of its task.
+        config: The container's configuration, with the service's `command` and `args`, and the
+            health check reported by the engine.
+        behaviour: The configured behaviour of the container's image.
+        started: The container's start time, on the monotonic clock.
+        service: The service to which the container's task belongs.
     """
-    config, runs_commands = (
-        behaviour.complete(replace(config, is_job=service.is_job)),
-        service.runs_commands,
+    config = behaviour.complete(replace(config, is_job=service.is_job))
+    runs_commands = service.runs_commands
+    listen = None if behaviour.listen is None else _sample_seconds(behaviour.listen)
+    exit, command = (
+        behaviour.get_exit_behaviour(config),
+        _get_busybox_command(config) if runs_commands else (),
     )
-    listen = None if behaviour.listen is None else _draw(behaviour.listen)
-    exit, command = behaviour.exit_of(config), _command(config) if runs_commands else ()
     if runs_commands and Container("", config, behaviour).start_error:
         exit = Exit(Fixed(0), CANNOT_START)
     check = config.health or HealthCheck()
     timeout = min(check.timeout / SECOND or CHECK_SECONDS, 2 * CHECK_SECONDS)
-    return Life(
+    return Lifecycle(
         started=started / SECOND,
         listen=listen,
-        healthy=_healthy(config, behaviour, listen, service),
+        healthy=_sample_time_until_healthy(config, behaviour, listen, service),
         sigterm=behaviour.sigterm,
-        # The default is the time that the engine needs for a program that exits at once.
-        stop=max(0.0, _draw(behaviour.stop) - _draw(ImageBehaviour().stop)),
-        exit_after=None if exit is None or command else _draw(exit.after),
+        # Subtract the default stop time, which models overhead that the real engine already has.
+        stop=max(0.0, _sample_seconds(behaviour.stop) - _sample_seconds(ImageBehaviour().stop)),
+        exit_after=None if exit is None or command else _sample_seconds(exit.after),
         exit_code=0 if exit is None else exit.code,
         command=command,
         probe_hold=timeout / 2 if check.interval == CHECK_INTERVAL else 0.0,
@@ -63,7 +65,7 @@ def life_of(
     )
 
 
-def _healthy(
+def _sample_time_until_healthy(
     config: ContainerConfig, behaviour: ImageBehaviour, listen: float | None, service: Service
 ) -> float | None:
     test, passes = (config.health or HealthCheck()).test, None
@@ -72,22 +74,22 @@ def _healthy(
     if passes is False or isinstance(behaviour.healthy, NeverHealthy):
         return None
     if behaviour.healthy is not None:
-        return _draw(behaviour.healthy)
+        return _sample_seconds(behaviour.healthy)
     # The image may have a check only for an `unhealthy` event, or for another service.
     is_extra = test == CHECK_TEST and not service.application.needs_for_health
     return 0.0 if passes or is_extra else listen
 
 
-def _command(config: ContainerConfig) -> tuple[str, ...]:
-    """Return the container's command for busybox, if the simulation would interpret it."""
+def _get_busybox_command(config: ContainerConfig) -> tuple[str, ...]:
+    """Return the command to run with busybox, if the simulator also supports that command."""
     words = config.command + config.args
     try:
-        list(islice(Shell.of(config.task, config).run(words), TRIED_STEPS))
+        list(islice(Shell.of(config.task, config).run(words), MAX_TRIAL_STEPS))
     except UnknownCommand:
         return ()
     program = posixpath.basename(words[0])
     return (BUSYBOX, "sh" if program == "bash" else program, *words[1:])
 
 
-def _draw(distribution: Distribution) -> float:
+def _sample_seconds(distribution: Distribution) -> float:
     return sampler(distribution).at(random.randrange(U32)) / SECOND

@@ -1,7 +1,7 @@
-"""The engine's part of overlays: a bridge network for each, and containers on them.
+"""Create a Docker bridge network for each overlay, and attach containers to these networks.
 
-The engine gives a container its devices and addresses before its first process starts, and opens
-its ports in host mode. All calls block.
+The engine sets up a container's interfaces and addresses before its init process starts, and
+publishes its host-mode ports. All calls in this module block.
 """
 
 from __future__ import annotations
@@ -13,33 +13,35 @@ from docker import types, utils
 from simswarm.swarm.base.engine import ContainerOptions
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.gossip.overlay import mac_of
+from simswarm.swarm.gossip.overlay import derive_mac_address
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.swarm.model.objects import Task
-from simswarm.worlds.live.network_names import name_in_engine, name_in_scenario
+from simswarm.worlds.live.network_names import to_engine_name, to_scenario_name
 from simswarm.worlds.live.overlay.forwarding import MTU, Overlay
 from simswarm.worlds.live.overlay.scripts import RESOLVER
 
 ID, ADDRESS = "simswarm.network", "simswarm.network.address"
 PREDEFINED = ("bridge", "host")
 DEFAULT_DNS_OPTION = "timeout:5"
-"""Without any option, a container inherits those of its host, which may have `ndots`."""
+"""A harmless option that stops a container from inheriting its host's, such as `ndots`."""
 
 
 def list_bridges(client: Any) -> set[Overlay]:
-    """Return the overlays for which the engine has a network."""
-    found = client.networks(filters={"label": ID})
+    """Return the overlay networks for which a Docker bridge network exists on this host."""
+    networks = client.networks(filters={"label": ID})
     return {
-        Overlay(one["Labels"][ID], name_in_scenario(one["Name"]), one["Labels"][ADDRESS])
-        for one in found
+        Overlay(
+            network["Labels"][ID], to_scenario_name(network["Name"]), network["Labels"][ADDRESS]
+        )
+        for network in networks
     }
 
 
 def create_bridge(client: Any, overlay: Overlay) -> None:
-    """Create the engine's network for an overlay."""
+    """Create the Docker bridge network that backs an overlay network on this host."""
     pool = types.IPAMPool(subnet=overlay.subnet, gateway=overlay.gateway)
     client.create_network(
-        name_in_engine(overlay.name),
+        to_engine_name(overlay.name),
         "bridge",
         options={"com.docker.network.bridge.name": overlay.bridge, MTU_OPTION: str(MTU)},
         ipam=types.IPAMConfig(pool_configs=[pool]),
@@ -52,86 +54,93 @@ class ContainerNetworks(NamedTuple):
     """The networks and host ports of one container; by default none."""
 
     mode: str = "none"
-    """The name of its first network."""
+    """The Docker network mode: the name of the container's first network."""
     addresses: tuple[tuple[str, str], ...] = ()
     """The name of each overlay, and the container's address there."""
     ports: tuple[tuple[int, str, int], ...] = ()
-    """Target, protocol and published port; 0 is any free one."""
+    """The (target, protocol, published) host-mode ports; published 0 selects a free port."""
 
     @classmethod
     def of(cls, task: Task) -> ContainerNetworks:
-        """Return those of a task. Without any network it is on the engine's default bridge.
+        """Return a task's networks and host ports; a task without networks uses the default bridge.
 
         Raises:
-            Unsupported: it is on a network of another driver.
+            Unsupported: The task uses a network with an unsupported driver.
         """
-        for one in task.networks:
-            if one.driver != OVERLAY and one.name not in PREDEFINED:
+        for network in task.networks:
+            if network.driver != OVERLAY and network.name not in PREDEFINED:
                 raise Unsupported(
-                    f"network {one.name}: simswarm's nodes can't use the driver {one.driver}"
+                    f"network {network.name}: "
+                    f"simswarm's nodes can't use the driver {network.driver}"
                 )
         addresses = tuple(
-            (name_in_engine(one.name), one.addresses[0].partition("/")[0])
-            for one in task.networks
-            if one.driver == OVERLAY
+            (to_engine_name(attachment.name), attachment.addresses[0].partition("/")[0])
+            for attachment in task.networks
+            if attachment.driver == OVERLAY
         )
-        names = [one.name for one in task.networks if one.name in PREDEFINED]
+        names = [attachment.name for attachment in task.networks if attachment.name in PREDEFINED]
         names += [name for name, _ in addresses]
         ports = () if task.endpoint is None else task.endpoint.ports
         return cls(
             names[0] if names else "bridge",
             addresses,
-            tuple((one.target, one.protocol, one.published) for one in ports if one.mode == "host"),
+            tuple(
+                (port.target, port.protocol, port.published)
+                for port in ports
+                if port.mode == "host"
+            ),
         )
 
-    def with_resolver(self, options: ContainerOptions) -> ContainerOptions:
-        """Return options with which the engine's resolver asks the node's first.
+    def with_node_dns_server(self, options: ContainerOptions) -> ContainerOptions:
+        """Return options that make Docker's embedded DNS server forward to the node's server first.
 
-        With `ndots`, it wouldn't pass on names without a dot.
+        `ndots` is removed, because it would stop Docker from forwarding names without a dot.
         """
         if not self.addresses:
             return options
-        kept = tuple(one for one in options.dns_options if not one.startswith("ndots"))
+        kept = tuple(option for option in options.dns_options if not option.startswith("ndots"))
         return replace(
             options,
             nameservers=(RESOLVER, *options.nameservers),
             dns_options=kept or (DEFAULT_DNS_OPTION,),
         )
 
-    def host_arguments(self) -> dict[str, Any]:
+    def build_host_arguments(self) -> dict[str, Any]:
         """Return the arguments for `create_host_config`."""
         bindings: dict[str, list[int | None]] = {}
         for target, protocol, published in self.ports:
             bindings.setdefault(f"{target}/{protocol}", []).append(published or None)
         return {"network_mode": self.mode, "port_bindings": bindings or None}
 
-    def create_arguments(self, client: Any) -> dict[str, Any]:
+    def build_create_arguments(self, client: Any) -> dict[str, Any]:
         """Return the arguments for `create_container`."""
         first = {
-            name: client.create_endpoint_config(**_endpoint(address))
+            name: client.create_endpoint_config(**_build_endpoint_settings(address))
             for name, address in self.addresses
-            if name == self.mode or _creates_with_all(client)
+            if name == self.mode or _supports_multiple_networks(client)
         }
         return {
             "ports": [(target, protocol) for target, protocol, _ in self.ports] or None,
             "networking_config": client.create_networking_config(first) if first else None,
         }
 
-    def connect_others(self, client: Any, container: str) -> None:
-        """Connect a container that hasn't started to its further networks; can be repeated."""
+    def connect_remaining_networks(self, client: Any, container: str) -> None:
+        """Connect a created container to its remaining networks. This call is idempotent."""
         for name, address in self.addresses:
-            if name != self.mode and not _creates_with_all(client):
-                client.connect_container_to_network(container, name, **_endpoint(address))
+            if name != self.mode and not _supports_multiple_networks(client):
+                client.connect_container_to_network(
+                    container, name, **_build_endpoint_settings(address)
+                )
 
 
-def _creates_with_all(client: Any) -> bool:
-    """True if the engine takes several networks for a new container.
+def _supports_multiple_networks(client: Any) -> bool:
+    """Return True if the engine can attach several networks when it creates a container.
 
     Version 28 ignores the MAC address on a network that is connected later.
     """
     return bool(utils.version_gte(client.api_version, "1.44"))
 
 
-def _endpoint(address: str) -> dict[str, str]:
+def _build_endpoint_settings(address: str) -> dict[str, str]:
     # Before version 28, the engine chooses this MAC address by itself.
-    return {"ipv4_address": address, "mac_address": mac_of(address)}
+    return {"ipv4_address": address, "mac_address": derive_mac_address(address)}

@@ -1,7 +1,7 @@
-"""Derive from a node's tables how its kernel should forward packets.
+"""Derive the kernel's packet forwarding configuration from a node's gossip tables.
 
-Nothing is added to the tables and nothing corrected, so a stale or missing entry has the effect
-that it has in a simulation (`sim/traffic/routing.py`).
+The tables are used as they are, so a stale or missing entry has the same effect as in a simulation
+(`sim/traffic/routing.py`).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.live.sharedkey import Endpoint
 
 MTU = 1400
-"""That of the LAN, less the headers of VXLAN."""
+"""The overlay MTU: the LAN's MTU minus the VXLAN overhead."""
 TUNNEL_PREFIX = "vx"
 PROTOCOLS = ("tcp", "udp", "sctp")
 
@@ -27,12 +27,11 @@ class Overlay(NamedTuple):
     id: str
     name: str
     address: str
-    """The node's own, such as `10.0.1.4/24`: the containers' gateway, and the source of balanced
-    connections."""
+    """The node's address, such as `10.0.1.4/24`; used as gateway and as SNAT source."""
 
     @property
     def number(self) -> int:
-        """The VXLAN id. Nodes aren't told the allocator's, so it follows from the network's id."""
+        """The VXLAN ID: a hash of the network ID, as nodes are not sent the allocated ID."""
         return int.from_bytes(sha256(self.id.encode()).digest()[:3])
 
     @property
@@ -47,17 +46,17 @@ class Overlay(NamedTuple):
 
     @property
     def gateway(self) -> str:
-        """The node's address without the subnet's length."""
+        """The node's address without the prefix length."""
         return self.address.partition("/")[0]
 
     @property
     def subnet(self) -> str:
-        """Such as `10.0.1.0/24`."""
+        """The overlay's subnet in CIDR notation, such as `10.0.1.0/24`."""
         return str(IPv4Interface(self.address).network)
 
 
 class RemoteAddress(NamedTuple):
-    """An address of an overlay, and the LAN address of the host that has it."""
+    """An overlay address on another node, and the LAN address of that node's host."""
 
     overlay: Overlay
     address: str
@@ -65,7 +64,7 @@ class RemoteAddress(NamedTuple):
 
 
 class VirtualIP(NamedTuple):
-    """A service's address, with those of the tasks that get new connections."""
+    """A service's virtual IP, and the addresses of the tasks that receive new connections."""
 
     overlay: Overlay
     address: str
@@ -82,33 +81,40 @@ class MeshPort(NamedTuple):
 
 
 class Forwarding(NamedTuple):
-    """The kernel's part of a node's networks."""
+    """The kernel state that implements a node's overlay networks and load balancers."""
 
     overlays: frozenset[Overlay] = frozenset()
     remote: frozenset[RemoteAddress] = frozenset()
     virtual_ips: frozenset[VirtualIP] = frozenset()
     ports: frozenset[MeshPort] = frozenset()
     backends: frozenset[str] = frozenset()
-    """The addresses that may keep their balanced connections: also those of stopping tasks."""
+    """Task addresses whose established connections are kept, including stopping tasks."""
 
 
-def overlays_of(tables: NodeNetworks | None) -> set[Overlay]:
+def list_attached_overlays(tables: NodeNetworks | None) -> set[Overlay]:
     """Return the networks to which the managers have attached a node."""
     attachments = () if tables is None else tables.attachments or ()
-    return {Overlay(one.network_id, one.name, one.addresses[0]) for one in attachments}
+    return {
+        Overlay(attachment.network_id, attachment.name, attachment.addresses[0])
+        for attachment in attachments
+    }
 
 
-def forwarding_of(
+def compute_forwarding(
     tables: NodeNetworks, overlays: Collection[Overlay], hosts: Mapping[str, Endpoint]
 ) -> Forwarding:
-    """Return the forwarding on some of a node's networks; `hosts` has each node's LAN address."""
+    """Compute the kernel state for the given overlays; `hosts` maps nodes to LAN addresses."""
     discovery = tables.discovery
     has_ingress = any(overlay.id == discovery.ingress for overlay in overlays)
     return Forwarding(
         frozenset(overlays),
-        frozenset(one for overlay in overlays for one in _remote(tables, overlay, hosts)),
-        frozenset(one for overlay in overlays for one in _virtual_ips(discovery, overlay)),
-        frozenset(_mesh_ports(discovery) if has_ingress else ()),
+        frozenset(
+            address
+            for overlay in overlays
+            for address in _find_remote_addresses(tables, overlay, hosts)
+        ),
+        frozenset(ip for overlay in overlays for ip in _find_virtual_ips(discovery, overlay)),
+        frozenset(_find_mesh_ports(discovery) if has_ingress else ()),
         frozenset(
             address
             for binding in discovery.services.values()
@@ -118,7 +124,7 @@ def forwarding_of(
     )
 
 
-def _remote(
+def _find_remote_addresses(
     tables: NodeNetworks, overlay: Overlay, hosts: Mapping[str, Endpoint]
 ) -> Iterator[RemoteAddress]:
     peers = tables.overlays[overlay.id]
@@ -128,21 +134,23 @@ def _remote(
             yield RemoteAddress(overlay, address, hosts[node][0])
 
 
-def _virtual_ips(discovery: ServiceDiscovery, overlay: Overlay) -> Iterator[VirtualIP]:
+def _find_virtual_ips(discovery: ServiceDiscovery, overlay: Overlay) -> Iterator[VirtualIP]:
     for network, address in discovery.virtual_ips:
         if network == overlay.id and network != discovery.ingress:
             balancer = discovery.balancer_of(network, address)
             yield VirtualIP(overlay, address, () if balancer is None else tuple(balancer.servers))
 
 
-def _mesh_ports(discovery: ServiceDiscovery) -> list[MeshPort]:
-    """Return the ports that have a task behind them. The kernel refuses connections to others."""
+def _find_mesh_ports(discovery: ServiceDiscovery) -> list[MeshPort]:
+    """Return the routing mesh ports that have a backend task; the kernel refuses the others."""
     ports: dict[tuple[str, int], MeshPort] = {}
     for key, binding in discovery.services.items():
         balancer = binding.balancers.get(discovery.ingress)
         if balancer is None or balancer.weights is None:
             continue
         for port in key.ports:
-            found = MeshPort(port.protocol, port.published, port.target, tuple(balancer.servers))
-            ports.setdefault((port.protocol, port.published), found)
+            mesh_port = MeshPort(
+                port.protocol, port.published, port.target, tuple(balancer.servers)
+            )
+            ports.setdefault((port.protocol, port.published), mesh_port)
     return [port for port in ports.values() if port.servers and port.protocol in PROTOCOLS]

@@ -1,15 +1,16 @@
-"""Keep a host's kernel and engine in line with its node's tables.
+"""Reconcile a host's kernel and Docker networks with its node's gossip tables.
 
     the node's steps ──> tables ─┬─> the engine's bridge networks
-                                 ├─> nft, ip, bridge: only what has changed
-                                 └─> answers to DNS queries
+                                 ├─> nft, ip, bridge: incremental changes
+                                 └─> DNS responses
 
 Invariants:
-    I1. Commands run beside the node's steps. Changes during a command are applied together.
-    I2. The kernel keeps forwarding while the node is paused or dead. A new process removes what the
-        last one has left, because its tables begin empty.
-    I3. A container is created and started only when the kernel has all its networks.
-    I4. If a command fails, the node's process ends with the reason.
+    I1. Commands run concurrently with the node's steps. Changes that occur while a command runs are
+        applied together afterwards.
+    I2. The kernel keeps forwarding while the node is paused or dead. A new node process starts with
+        empty tables, so it removes the state that its predecessor left.
+    I3. A container is created and started only after all its networks exist in the kernel.
+    I4. If a command fails, the node process exits and reports the error.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.node.node import Node
-from simswarm.worlds.live.guest.commands import run
-from simswarm.worlds.live.network_names import name_in_engine
+from simswarm.worlds.live.guest.subprocesses import run
+from simswarm.worlds.live.network_names import to_engine_name
 from simswarm.worlds.live.overlay import resolver, scripts
-from simswarm.worlds.live.overlay.conntrack import forget_connections
+from simswarm.worlds.live.overlay.conntrack import delete_conntrack_entries
 from simswarm.worlds.live.overlay.engine_networks import (
     ContainerNetworks,
     create_bridge,
@@ -39,15 +40,15 @@ from simswarm.worlds.live.overlay.forwarding import (
     TUNNEL_PREFIX,
     Forwarding,
     Overlay,
-    forwarding_of,
-    overlays_of,
+    compute_forwarding,
+    list_attached_overlays,
 )
 from simswarm.worlds.live.sharedkey import Endpoint
 
 POLL_SECONDS = 0.02
-"""For a container that waits for its networks."""
+"""The polling interval while a container waits for its networks."""
 RETRY_SECONDS = 0.5
-"""For a network that the engine can't create or remove yet."""
+"""The retry interval when the engine cannot yet create or remove a network."""
 
 # Docker's firewall drops what is forwarded to a bridge, unless it has published the port itself.
 _ACCEPT_BALANCED = """
@@ -62,13 +63,13 @@ if [ -e $setting ]; then echo 0 >$setting; fi
 """
 
 
-class Networking:
-    """The real networks of one node."""
+class NodeNetworkManager:
+    """Manages the kernel and Docker networks of one live node."""
 
     def __init__(
         self, node: Node, client: Any, lan_address: str, hosts: Mapping[str, Endpoint]
     ) -> None:
-        """`client`: that of the host's engine. `hosts`: a view of each node's LAN address."""
+        """`client` is the host's Docker client; `hosts` is a live view of the nodes' addresses."""
         self._lifecycle = node.lifecycle
         self._client = client
         self._lan_address = lan_address
@@ -76,33 +77,33 @@ class Networking:
         self._bridges: set[Overlay] = set()
         """The overlays for which the engine has a network."""
         self._refused: dict[str, str] = {}
-        """By network's id: the engine's reason for not creating it."""
+        """The engine's error for each network that it refused to create, keyed by network ID."""
         self._applied = Forwarding()
         self._kernel_due = asyncio.Event()
         self._bridges_due = asyncio.Event()
         self._is_applied = asyncio.Event()
 
-    def on_steps(self) -> None:
-        """Note that the node has taken steps, which may have changed its tables."""
+    def on_node_stepped(self) -> None:
+        """Schedule a reconciliation, since the node's latest steps may have changed its tables."""
         if self._lifecycle.networks is not None:
             self._lifecycle.networks.announces_starting = True
         self._kernel_due.set()
 
     async def serve(self) -> None:
-        """Follow the node's tables and answer DNS queries, until cancelled.
+        """Reconcile the networks and serve DNS queries, until cancelled.
 
         Raises:
             Unavailable: a command has failed.
         """
         tunnels = [name for _, name in socket.if_nameindex() if name.startswith(TUNNEL_PREFIX)]
         await run("nft", "-f", "-", input=scripts.EMPTY_TABLE)
-        await run("ip", "-batch", "-", input=scripts.reset_devices(tunnels))
+        await run("ip", "-batch", "-", input=scripts.build_device_reset_script(tunnels))
         await run("sh", "-e", input=_ACCEPT_BALANCED)
         self._bridges = await asyncio.to_thread(list_bridges, self._client)
         await asyncio.gather(
-            self._follow_in_kernel(),
-            self._follow_in_engine(),
-            resolver.serve(scripts.RESOLVER, self._respond),
+            self._reconcile_kernel_forwarding(),
+            self._reconcile_docker_networks(),
+            resolver.serve(scripts.RESOLVER, self._respond_to_dns_query),
         )
 
     # ── containers ───────────────────────────────────────────────────────────────────────────
@@ -113,79 +114,81 @@ class Networking:
         The managers may assign a task before they attach this node to its networks.
 
         Raises:
-            Unavailable, Unsupported: the container can't have one of its networks.
+            Unavailable, Unsupported: One of the task's networks cannot be provided.
         """
         agent = self._lifecycle.agent
         task = None if agent is None else agent.task(task_id)
         if task is None:
             raise Unavailable("the task is no longer assigned to this node")
         networks = ContainerNetworks.of(task)
-        needed = {one.network_id for one in task.networks if one.driver == OVERLAY}
+        needed = {
+            attachment.network_id for attachment in task.networks if attachment.driver == OVERLAY
+        }
         while missing := needed - {overlay.id for overlay in self._applied.overlays}:
             for network in missing & self._refused.keys():
                 raise Unavailable(self._refused[network])
             await asyncio.sleep(POLL_SECONDS)
         return networks
 
-    async def _respond(self, query: bytes, sender: str, is_datagram: bool) -> bytes:
-        await self._is_applied.wait()  # A new name must not lead to an address that isn't there.
-        tables, task = self._lifecycle.networks, self._task_at(sender)
+    async def _respond_to_dns_query(self, query: bytes, sender: str, is_datagram: bool) -> bytes:
+        await self._is_applied.wait()  # Don't resolve a name before its address is routable.
+        tables, task = self._lifecycle.networks, self._find_task_by_address(sender)
         if tables is None or task is None:
             return b""
-        return resolver.answer(query, tables.discovery, task, is_datagram=is_datagram)
+        return resolver.build_response(query, tables.discovery, task, is_datagram=is_datagram)
 
-    def _task_at(self, address: str) -> Task | None:
+    def _find_task_by_address(self, address: str) -> Task | None:
         agent = self._lifecycle.agent
         if agent is None:
             return None
         for task in chain((task for task, _ in agent.running_tasks()), agent.starting_tasks()):
-            own = (one for network in task.networks for one in network.addresses)
-            if any(one.partition("/")[0] == address for one in own):
+            cidrs = (cidr for network in task.networks for cidr in network.addresses)
+            if any(cidr.partition("/")[0] == address for cidr in cidrs):
                 return task
         return None
 
     # ── the kernel ───────────────────────────────────────────────────────────────────────────
 
-    async def _follow_in_kernel(self) -> None:
+    async def _reconcile_kernel_forwarding(self) -> None:
         while True:
             self._kernel_due.clear()
             tables = self._lifecycle.networks
-            attached = overlays_of(tables)
+            attached = list_attached_overlays(tables)
             wanted = Forwarding()
             if tables is not None:
-                wanted = forwarding_of(tables, attached & self._bridges, self._hosts)
+                wanted = compute_forwarding(tables, attached & self._bridges, self._hosts)
             if wanted != self._applied:
                 self._is_applied.clear()
-                await self._apply(self._applied, wanted)
+                await self._apply_forwarding_changes(self._applied, wanted)
                 self._applied = wanted
             self._is_applied.set()
             if attached != self._bridges:
                 self._bridges_due.set()
             await self._kernel_due.wait()
 
-    async def _apply(self, old: Forwarding, new: Forwarding) -> None:
+    async def _apply_forwarding_changes(self, old: Forwarding, new: Forwarding) -> None:
         if new.overlays - old.overlays:
             await run("sh", "-e", input=_ROUTE_BALANCED)
         for program, option, text in (
-            ("nft", "-f", scripts.nft_script(old, new, self._lan_address)),
-            ("ip", "-batch", scripts.ip_script(old, new, self._lan_address)),
-            ("bridge", "-batch", scripts.bridge_script(old, new)),
+            ("nft", "-f", scripts.build_nft_script(old, new, self._lan_address)),
+            ("ip", "-batch", scripts.build_ip_script(old, new, self._lan_address)),
+            ("bridge", "-batch", scripts.build_bridge_script(old, new)),
         ):
             if text:
                 await run(program, option, "-", input=text)
         if gone := old.backends - new.backends:
-            await asyncio.to_thread(forget_connections, gone)
+            await asyncio.to_thread(delete_conntrack_entries, gone)
 
     # ── the engine ───────────────────────────────────────────────────────────────────────────
 
-    async def _follow_in_engine(self) -> None:
+    async def _reconcile_docker_networks(self) -> None:
         while True:
             await self._bridges_due.wait()
             self._bridges_due.clear()
             tables = self._lifecycle.networks
             if tables is not None and tables.attachments is None:
-                continue  # No manager has told it yet which networks it still needs.
-            attached = overlays_of(tables)
+                continue  # The node has not yet received its network attachments from a manager.
+            attached = list_attached_overlays(tables)
             for overlay in sorted(self._bridges - attached):
                 await self._remove_bridge(overlay)
             for overlay in sorted(attached - self._bridges):
@@ -199,19 +202,23 @@ class Networking:
             return
         self._bridges.remove(overlay)
         try:
-            await asyncio.to_thread(self._client.remove_network, name_in_engine(overlay.name))
+            await asyncio.to_thread(self._client.remove_network, to_engine_name(overlay.name))
         except (errors.DockerException, OSError):
             self._bridges.add(overlay)
 
     async def _create_bridge(self, overlay: Overlay, *, may_clash: bool) -> None:
-        """`may_clash`: a network that is about to be removed may have its name or subnet."""
+        """Create the Docker network for an overlay.
+
+        If `may_clash` is set, a network that is about to be removed may have the same name or
+        subnet, so a refusal is not recorded as an error.
+        """
         try:
             await asyncio.to_thread(create_bridge, self._client, overlay)
         except errors.APIError as error:
             if not may_clash:
                 self._refused[overlay.id] = f"network {overlay.name}: {error.explanation}"
         except (errors.DockerException, OSError):
-            pass  # The engine can't be reached; it is asked again.
+            pass  # The engine is unreachable; the caller retries.
         else:
             self._refused.pop(overlay.id, None)
             self._bridges.add(overlay)

@@ -1,11 +1,11 @@
-"""Answer the DNS queries of a node's containers from its own tables.
+"""A DNS server that resolves names for a node's containers from the node's gossip tables.
 
     container ──> 127.0.0.11, the engine's resolver ──> this server
 
-The engine's resolver knows only the containers of its host. It passes other queries on from the
-container's own address, which tells this server on which networks to look.
+The engine's resolver only resolves the containers on its own host. It forwards other queries from
+the container's address, which this server uses to select the networks to search.
 
-Source: libnetwork resolver.go (the TTL, shuffled answers), sandbox.go (ResolveName).
+Source: libnetwork resolver.go (the TTL, shuffled records), sandbox.go (ResolveName).
 """
 
 from __future__ import annotations
@@ -25,28 +25,30 @@ from simswarm.worlds.live.listeners import ConnectionLimit
 PORT = 53
 TTL_SECONDS = 600
 DATAGRAM_BYTES = 512
-"""The largest answer over UDP, unless the query allows more."""
+"""The maximum size of a UDP response, unless the query allows more with EDNS."""
 MAX_CONNECTIONS = 32
 IDLE_SECONDS = 10.0
 REVERSE_ZONE = ".in-addr.arpa"
 
 Respond = Callable[[bytes, str, bool], Awaitable[bytes]]
-"""Takes a query, its sender's address, and True for a datagram. Empty result: don't answer."""
+"""A callback (query, sender address, is_datagram) that returns a response, or b"" for none."""
 
 
-def answer(query: bytes, discovery: ServiceDiscovery, task: Task, *, is_datagram: bool) -> bytes:
-    """Return the answer to a query of a task's container; empty if it is no query."""
+def build_response(
+    query: bytes, discovery: ServiceDiscovery, task: Task, *, is_datagram: bool
+) -> bytes:
+    """Return the response to a DNS query from a task's container, or b"" if it is malformed."""
     try:
         request = DNSRecord.parse(query)
     except DNSError:
         return b""
     reply, question = request.reply(), request.q
     name = str(question.qname).lower().removesuffix(".")
-    addresses = _addresses(discovery, task, name)
+    addresses = _resolve_addresses(discovery, task, name)
     if question.qtype == QTYPE.A:
         values = [A(address) for address in random.sample(addresses, len(addresses))]
     elif question.qtype == QTYPE.PTR:
-        values = [PTR(one) for one in _names(discovery, task, name)][:1]
+        values = [PTR(hostname) for hostname in _resolve_reverse_names(discovery, task, name)][:1]
     else:
         values = []
     for value in values:
@@ -55,7 +57,7 @@ def answer(query: bytes, discovery: ServiceDiscovery, task: Task, *, is_datagram
         # After a refusal, the engine asks the service's own DNS servers.
         has_servers = bool(task.spec.container.options.nameservers)
         reply.header.rcode = RCODE.REFUSED if has_servers else RCODE.NXDOMAIN
-    sizes = [one.rclass for one in request.ar if one.rtype == QTYPE.OPT]
+    sizes = [record.rclass for record in request.ar if record.rtype == QTYPE.OPT]
     try:
         while is_datagram and reply.rr and len(reply.pack()) > max([DATAGRAM_BYTES, *sizes]):
             reply.header.tc = 1
@@ -65,7 +67,7 @@ def answer(query: bytes, discovery: ServiceDiscovery, task: Task, *, is_datagram
         return b""
 
 
-def _addresses(discovery: ServiceDiscovery, task: Task, name: str) -> list[str]:
+def _resolve_addresses(discovery: ServiceDiscovery, task: Task, name: str) -> list[str]:
     """Look a name up on the task's networks in turn, and then as `NAME.NETWORK`."""
     places = [(network.network_id, name) for network in task.networks]
     for network in task.networks:
@@ -75,7 +77,9 @@ def _addresses(discovery: ServiceDiscovery, task: Task, name: str) -> list[str]:
     return next(filter(None, (discovery.resolve(*place) for place in places)), [])
 
 
-def _names(discovery: ServiceDiscovery, task: Task, reverse_name: str) -> Iterator[str]:
+def _resolve_reverse_names(
+    discovery: ServiceDiscovery, task: Task, reverse_name: str
+) -> Iterator[str]:
     address = ".".join(reversed(reverse_name.removesuffix(REVERSE_ZONE).split(".")))
     for network in task.networks:
         for name in discovery.reverse(network.network_id, address):
@@ -83,9 +87,9 @@ def _names(discovery: ServiceDiscovery, task: Task, reverse_name: str) -> Iterat
 
 
 async def serve(address: str, respond: Respond) -> None:
-    """Answer queries over UDP and TCP until cancelled."""
+    """Serve DNS queries over UDP and TCP until cancelled."""
 
-    async def answer_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         ends = (OSError, asyncio.IncompleteReadError, asyncio.CancelledError)
         with contextlib.closing(writer), contextlib.suppress(*ends):
             while sender := writer.get_extra_info("peername"):
@@ -97,7 +101,7 @@ async def serve(address: str, respond: Respond) -> None:
     loop = asyncio.get_running_loop()
     limit = ConnectionLimit(MAX_CONNECTIONS, IDLE_SECONDS)
     listening = limit.apply_to(socket.create_server((address, PORT)))
-    server = await asyncio.start_server(answer_stream, sock=listening)
+    server = await asyncio.start_server(serve_tcp, sock=listening)
     with contextlib.closing(server), socket.socket(type=socket.SOCK_DGRAM) as datagrams:
         datagrams.bind((address, PORT))
         datagrams.setblocking(False)
@@ -106,4 +110,4 @@ async def serve(address: str, respond: Respond) -> None:
             if reply := await respond(query, sender[0], True):
                 with contextlib.suppress(OSError):  # The container may have ended.
                     datagrams.sendto(reply, sender)
-            await asyncio.sleep(0)  # A flood of queries must not hold up the node.
+            await asyncio.sleep(0)  # A flood of queries must not starve the node.

@@ -1,4 +1,4 @@
-"""The two clocks of a node, with drift, skew and jumps.
+"""Simulates a node's wall clock and monotonic clock, with drift, skew and jumps.
 
     mono(t) = m₀ + (t − t₀) · (1 + drift)        for timers; affected by drift, never goes back
     wall(t) = t + epoch + skew + jumps           for timestamps; affected by skew and jumps
@@ -10,7 +10,7 @@ Invariants:
     I1. `mono` never goes back.
     I2. A timer never fires before its deadline on `mono`: `instant(deadline)` is rounded up.
 
-Not here: pauses (inputs wait, clocks continue), timers (`timers.py`).
+Both clocks keep running while a node is paused. Timers are implemented in `timers.py`.
 """
 
 from __future__ import annotations
@@ -24,16 +24,18 @@ WALL_EPOCH: Instant = 1_767_225_600 * BILLION
 
 
 class ClockModel(Value, frozen=True):
-    """The errors of a clock."""
+    """The initial skew and drift of a node's clocks."""
 
     skew: Duration = 0
-    """The amount by which `wall` is ahead; may be negative."""
+    """The offset by which the wall clock is ahead of the true time; may be negative."""
     drift: int = 0
-    """The amount by which `mono` runs faster, in parts per billion; may be negative, above −10⁹."""
+    """The rate error of the monotonic clock, in parts per billion. Positive values make the clock
+    run fast. It must be greater than −10⁹.
+    """
 
 
 class Clock:
-    """The clocks of one node."""
+    """The monotonic clock and the wall clock of one node."""
 
     def __init__(self, model: ClockModel) -> None:
         self._anchor: Instant = 0
@@ -45,7 +47,7 @@ class Clock:
         self.set_drift(model.drift, 0)
 
     def now(self, t: Instant) -> Now:
-        """Return the time of both clocks at a simulated instant."""
+        """Return the readings of the monotonic clock and the wall clock at simulated time `t`."""
         return Now(self.mono(t) if self._drift else t + self._mono_ahead, t + self._wall_ahead)
 
     def wall(self, t: Instant) -> Instant:
@@ -54,25 +56,25 @@ class Clock:
 
     def mono(self, t: Instant) -> Instant:
         """Return the time of the monotonic clock at a simulated instant."""
-        passed = t - self._anchor
-        return self._anchor_mono + passed + passed * self._drift // BILLION
+        elapsed = t - self._anchor
+        return self._anchor_mono + elapsed + elapsed * self._drift // BILLION
 
-    def instant(self, mono: Instant) -> Instant:
-        """Return the first simulated instant at which the monotonic clock shows at least `mono`."""
-        passed = mono - self._anchor_mono
+    def to_simulated_time(self, mono: Instant) -> Instant:
+        """Return the earliest simulated time at which the monotonic clock reaches `mono`."""
+        elapsed = mono - self._anchor_mono
         if self._drift:
-            passed = -(-passed * BILLION // (BILLION + self._drift))
-        return self._anchor + passed
+            elapsed = -(-elapsed * BILLION // (BILLION + self._drift))
+        return self._anchor + elapsed
 
     def set_drift(self, drift: int, t: Instant) -> None:
-        """Run at another rate from now on; timers have to be rearmed."""
-        assert drift > -BILLION, "a clock can't stand still or run backwards"
+        """Change the monotonic clock's drift from time `t` on. The caller must rearm the timers."""
+        assert drift > -BILLION, "the drift must be above -100 %, so that the clock advances"
         self._anchor_mono = self.mono(t)
         self._anchor = t
         self._mono_ahead = self._anchor_mono - t
         self._drift = drift
 
     def jump(self, by: Duration, t: Instant) -> None:
-        """Set the wall clock forward, or back if negative."""
+        """Step the wall clock forward by the given duration, or backward if it is negative."""
         self._wall_ahead += by
         self._jumps.append((t, by))

@@ -1,4 +1,4 @@
-"""One simulated container: its states, its own behaviour, and its log.
+"""Simulates a single container: its lifecycle state, its process and its log.
 
     created ──start──> running ──die──> exited ──remove──> gone
        └──────────── can't start (127) ───^
@@ -8,11 +8,11 @@ Invariants:
     I2. Its scheduled events (exit, health) are ignored once it has stopped running.
 
 It logs one line for each change of state, except where a real program couldn't: a process that is
-killed logs no last line. The lines are generated when somebody reads them. A container whose
+killed logs no last line. The lines are generated lazily, on each read. A container whose
 command is interpreted (`shell.py`) logs that command's output instead.
 
-Not here: commands and their order (`engine.py`), health checks (`health.py`), readers of the log
-(`logreaders.py`).
+Engine commands are implemented in `engine.py`, health checks in `health.py`, and log streaming in
+`logreaders.py`.
 """
 
 from __future__ import annotations
@@ -22,72 +22,74 @@ from typing import NamedTuple, Protocol
 
 from simswarm.swarm.base.engine import (
     ContainerConfig,
+    ContainerEventPayload,
     ContainerInfo,
-    EngineOccurrence,
     Outcome,
 )
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.worlds.sim.machine.checks.refusal import Refusal, exec_error
+from simswarm.worlds.sim.machine.checks.refusal import Refusal, build_exec_error
 from simswarm.worlds.sim.machine.images import ImageBehaviour
-from simswarm.worlds.sim.machine.registry import Image, first_image
+from simswarm.worlds.sim.machine.registry import Image, get_initial_image
 from simswarm.worlds.sim.machine.shell import Output, Process
 
 KILLED = 137
 LOST = 255
-"""Exit codes: SIGKILL; the engine itself went down."""
+"""Exit codes: `KILLED` after SIGKILL, `LOST` if the container went down with its engine."""
 
 
 class EngineSink(Protocol):
-    """Receives an engine's results and events: the node's driver."""
+    """The receiver of an engine's results and events, implemented by the node's driver."""
 
     def wall(self, t: Instant) -> Instant:
         """Convert a simulated time to the node's wall-clock time."""
         ...
 
-    def engine_result(self, id: int, outcome: Outcome) -> None:
-        """Report a command's outcome."""
+    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+        """Called when an engine command has completed, with the command's outcome."""
         ...
 
-    def engine_event(self, occurrence: EngineOccurrence) -> None:
-        """Report an event of a container, or lines of its log."""
+    def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
+        """Called when the engine emits a container event or new log lines."""
         ...
 
-    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
+    def record_engine_action(
+        self, action: str, config: ContainerConfig, exit_code: int | None
+    ) -> None:
         """Record an action of the engine (create start die stop kill remove) in the trace."""
         ...
 
-    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+    def record_health_result(self, config: ContainerConfig, *, healthy: bool) -> None:
         """Record the result of a health check in the trace."""
         ...
 
-    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
+    def record_listening_state(self, config: ContainerConfig, *, listening: bool) -> None:
         """Record in the trace that a running container begins or ceases to accept connections."""
         ...
 
 
 class Program(Protocol):
-    """The application in a running container. Only runs with requests have one (`sim/traffic/`)."""
+    """The application in a running container; only used in runs with traffic (`sim/traffic/`)."""
 
     @property
     def open_requests(self) -> int:
-        """The number of requests that it has accepted and not answered."""
+        """The number of accepted requests that have no response yet."""
         ...
 
     @property
     def health_depends_on_others(self) -> bool:
-        """True if each health check has to ask `check_health`."""
+        """True if the health check depends on other services, and must call `check_health`."""
         ...
 
     def start(self, on_result: Callable[[bool], None]) -> None:
-        """Look for what it needs at its start; report, now or later, False if it exits with 1."""
+        """Probe the startup dependencies. `on_result(False)` makes the container exit with 1."""
         ...
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
-        """Ask what it needs to be healthy; report within `timeout` True if all of it answers."""
+        """Probe the health check's dependencies; report True if all respond within `timeout`."""
         ...
 
     def end(self) -> None:
-        """Drop its open requests, because the container has ended."""
+        """Drop all open requests, because the container has exited."""
         ...
 
 
@@ -100,7 +102,7 @@ class OutputLine(NamedTuple):
 
 
 class Container:
-    """One container of one node."""
+    """The state of one simulated container."""
 
     def __init__(
         self,
@@ -110,8 +112,8 @@ class Container:
         image: Image | None = None,
     ) -> None:
         self.id = id
-        self.image = image or first_image(config.image)
-        """The image that its name stood for on the node when the container was created."""
+        self.image = image or get_initial_image(config.image)
+        """The image that the name resolved to on this node when the container was created."""
         self.config = config
         self.behaviour = behaviour
         """The behaviour of its image when the container started."""
@@ -124,8 +126,8 @@ class Container:
         self.listening = False
         """True while it accepts connections."""
         self.program: Program | None = None
-        self.awaits_needs = False
-        """True until its program has found what it needs at its start."""
+        self.awaits_dependencies = False
+        """True until the program's startup dependencies have responded."""
         self.healthy_at: Instant | None = None
         self.unhealthy_at: Instant | None = None
         """The times at which it became healthy and unhealthy. Unhealthy is final."""
@@ -136,8 +138,8 @@ class Container:
         """The lines that its command has printed; None if the command isn't interpreted."""
 
     @property
-    def is_checked(self) -> bool:
-        """True if it has a health check: from the service, its image or its program's needs."""
+    def has_health_check(self) -> bool:
+        """True if the service, the image or the program's dependencies define a health check."""
         health = self.config.health
         if health is not None and health.test:
             return not health.is_off
@@ -145,48 +147,48 @@ class Container:
 
     @property
     def health_depends_on_others(self) -> bool:
-        """True if its program passes a health check only while other services answer."""
+        """True if the health check passes only while other services respond."""
         return self.program is not None and self.program.health_depends_on_others
 
     @property
     def is_monitored(self) -> bool:
-        """True while its health can change: it runs, and has not been found unhealthy."""
+        """True if health checks still apply: the container is running and not yet unhealthy."""
         return self.running and self.unhealthy_at is None
 
     @property
-    def is_finishing(self) -> bool:
-        """True if it accepts no more connections because it has received SIGTERM."""
+    def is_draining(self) -> bool:
+        """True if the container has received SIGTERM and is draining its connections."""
         return self.sigterm_at is not None and self.behaviour.sigterm == "finish"
 
     @property
-    def answers(self) -> bool:
-        """True if it listens, and is healthy or has no health check."""
+    def is_serving(self) -> bool:
+        """True if the container is listening, and is healthy or has no health check."""
         return self.listening and self.healthy is not False
 
     @property
     def start_error(self) -> Refusal | None:
-        """The runtime's error if an option stands in place of the program.
+        """The runtime's error if the command line begins with an option, otherwise None.
 
-        If the image's program isn't known, an entrypoint may take the option.
+        If the image's command is unknown, its entrypoint is assumed to accept the option.
         """
         words = self.config.command + self.config.args
         if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
-            return exec_error(f'"{words[0]}": executable file not found in $PATH')
+            return build_exec_error(f'"{words[0]}": executable file not found in $PATH')
         return None
 
     def start(
         self, now: Instant, new_program: Callable[[Container], Program] | None = None
     ) -> None:
-        """Mark it as running, and give it its program if the run has programs."""
-        assert not self.ran, "a container runs once"
+        """Mark the container as running, and create its program if `new_program` is given."""
+        assert not self.ran, "a container can be started only once"
         self.started = now
         self.running = self.ran = True
         if new_program is not None:
-            self.program, self.awaits_needs = new_program(self), True
-        self.healthy = False if self.is_checked else None
+            self.program, self.awaits_dependencies = new_program(self), True
+        self.healthy = False if self.has_health_check else None
 
     def set_health(self, now: Instant, *, healthy: bool) -> None:
-        """Note that it has become healthy or unhealthy."""
+        """Record that the container has become healthy or unhealthy."""
         self.healthy = healthy
         if healthy:
             self.healthy_at = now
@@ -202,16 +204,16 @@ class Container:
             self.program = None
 
     def fail_to_start(self, exit_code: int) -> None:
-        """Note that its command can't be run."""
+        """Record that the container's command could not be executed."""
         self.ran = True
         self.exit_code = exit_code
 
     def resume(self, process: Process, now: Instant) -> Duration:
-        """Run its command up to the next pause, and return the length of the pause.
+        """Run the container's command until it sleeps, and return the duration of the sleep.
 
         Raises:
-            StopIteration: the command has ended; the value is its exit code.
-            UnknownCommand: the rest of it isn't simulated.
+            StopIteration: The command has exited; the value is its exit code.
+            UnknownCommand: The rest of the command can't be simulated.
         """
         try:
             while isinstance(step := next(process), Output):
@@ -225,7 +227,7 @@ class Container:
         return step
 
     def log(self) -> list[OutputLine]:
-        """Return the lines that it has printed so far, in order."""
+        """Return the container's log lines so far, in chronological order."""
         if self.output is not None:
             return self.output
         lines = []
@@ -242,8 +244,8 @@ class Container:
                 lines.append(OutputLine(self.ended, "done"))
             elif self.exit_code not in (KILLED, LOST):
                 lines.append(OutputLine(self.ended, f"fatal: exit code {self.exit_code}", True))
-        return sorted(lines, key=lambda remark: remark.at)
+        return sorted(lines, key=lambda line: line.at)
 
     def info(self) -> ContainerInfo:
-        """Return its entry in the engine's list of containers."""
+        """Return the container's entry in the engine's container list."""
         return ContainerInfo(self.id, self.config.task, self.running, self.exit_code, self.healthy)

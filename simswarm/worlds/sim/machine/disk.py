@@ -16,8 +16,7 @@ Invariants:
     I5. A disk without faults takes the same random draws as before faults were introduced.
 
 Source: "fsyncgate" (PostgreSQL, 2018) for I4; the live disk uses group commit as well.
-Not here: the record format (`base/records.py`), the content of records, one file's data
-(`files.py`).
+The record format is defined in `base/records.py`, and the state of a single file in `files.py`.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ from simswarm.worlds.sim.machine.diskfaults import NO_FAULT, DiskFault
 from simswarm.worlds.sim.machine.files import File, split_appends
 from simswarm.worlds.sim.machine.spill_file import SpillFile
 
-__all__ = ["Disk", "DiskFault", "Durable", "Lose"]
+__all__ = ["Disk", "DiskFault", "Lose", "WriteListener"]
 
 Lose = Literal["nothing", "unsynced", "disk"]
 """The data that a crash loses: none (the process was killed), unsynced writes (power loss), or the
@@ -46,22 +45,24 @@ _HALF = 500_000
 """50 %, in millionths."""
 
 
-class Durable(Protocol):
-    """Receives the results of writes."""
+class WriteListener(Protocol):
+    """The callback interface through which a disk reports completed writes."""
 
-    def written(self, write: Write, error: str | None) -> None:
+    def on_write_completed(self, write: Write, error: str | None) -> None:
         """Called when a write is durable, or has failed."""
         ...
 
 
 _Sync = tuple[File, int]
-"""A file, and the disk's generation in which its fsync began."""
+"""An fsync in progress: the file, and the disk's generation (crash count) when the fsync began."""
 
 
 class Disk:
-    """All files of one node. They survive its restarts."""
+    """The simulated disk of one node, whose files persist across restarts."""
 
-    def __init__(self, env: SimEnvironment, draws: Draws, fsync: Sampler, durable: Durable) -> None:
+    def __init__(
+        self, env: SimEnvironment, draws: Draws, fsync: Sampler, durable: WriteListener
+    ) -> None:
         self._env = env
         self._draws = draws
         self._fsync = fsync
@@ -69,25 +70,25 @@ class Disk:
         self._files: dict[str, File] = {}
         self._spill_file = SpillFile()
         self._generation = 0
-        """Number of crashes: the fsyncs of earlier generations never end."""
+        """Number of crashes so far. An fsync from an earlier generation never completes."""
         self._fault = NO_FAULT
         self._is_faulty = False
-        """A fault is in force."""
-        self._slower: Sampler | None = None
+        """True while a disk fault is active."""
+        self._extra_latency: Sampler | None = None
 
     @property
     def fault(self) -> DiskFault:
-        """The fault in force."""
+        """The active disk fault, or `NO_FAULT`."""
         return self._fault
 
     @fault.setter
     def fault(self, fault: DiskFault) -> None:
         self._fault = fault
         self._is_faulty = fault != NO_FAULT
-        self._slower = None if fault.slower is None else sampler(fault.slower)
+        self._extra_latency = None if fault.slower is None else sampler(fault.slower)
 
     def use(self, fsync: Sampler) -> None:
-        """Use this distribution for the duration of an fsync from now on."""
+        """Set the latency distribution of subsequent fsync calls."""
         self._fsync = fsync
 
     def load(self) -> dict[str, bytes]:
@@ -109,16 +110,16 @@ class Disk:
     # ── writing ──────────────────────────────────────────────────────────────────────────────
 
     def write(self, write: Write) -> None:
-        """Make a write durable; `written` reports it."""
+        """Start a write. The listener is notified when the write is durable or has failed."""
         file = self._files.get(write.file)
         if file is None:
             file = self._files[write.file] = File(write.file, self._spill_file)
         file.pending.append(write)
         if not file.in_flight:
-            self._sync(file)
+            self._start_fsync(file)
 
-    def _sync(self, file: File) -> None:
-        """Begin an fsync for the waiting writes: consecutive appends together, others alone."""
+    def _start_fsync(self, file: File) -> None:
+        """Start an fsync for a file's pending writes. Only consecutive appends are batched."""
         count = 1
         if len(file.pending) > 1 and file.pending[0].mode is WriteMode.APPEND:
             for write in list(file.pending)[1:]:
@@ -128,15 +129,15 @@ class Disk:
         file.in_flight = count
         delay = self._draws.duration(self._fsync)
         if self._is_faulty:
-            delay += self._slowness()
-        self._env.call_in(delay, self._on_synced, (file, self._generation))
+            delay += self._draw_extra_latency()
+        self._env.call_in(delay, self._on_fsync_completed, (file, self._generation))
 
-    def _slowness(self) -> Duration:
+    def _draw_extra_latency(self) -> Duration:
         """Return the additional duration of the next fsync."""
-        random = 0 if self._slower is None else self._draws.duration(self._slower)
+        random = 0 if self._extra_latency is None else self._draws.duration(self._extra_latency)
         return self._fault.slow + random
 
-    def _on_synced(self, sync: _Sync) -> None:
+    def _on_fsync_completed(self, sync: _Sync) -> None:
         file, generation = sync
         if generation != self._generation:
             return  # The node has crashed in the meantime.
@@ -145,31 +146,31 @@ class Disk:
             batch.append(file.pending.popleft())
         file.in_flight = 0
         if self._is_faulty and file.error is None:
-            file.error = self._failure(batch)
+            file.error = self._draw_write_error(batch)
             if file.error is not None and (self._fault.error or self._fault.failing):
                 # Later failed writes don't reach the file at all.
-                self._write_prefix(file, batch)
+                self._persist_random_prefix(file, batch)
         if file.error is None:
             for write in batch:
                 file.apply(write)
         if file.pending:
-            self._sync(file)
-        error = file.error and f"{file.name}: {file.error}"
+            self._start_fsync(file)
+        error = None if file.error is None else f"{file.name}: {file.error}"
         for write in batch:
             # Otherwise an earlier write of the batch has ended the node.
             if generation == self._generation:
-                self._durable.written(write, error)
+                self._durable.on_write_completed(write, error)
 
-    def _failure(self, batch: Sequence[Write]) -> str | None:
+    def _draw_write_error(self, batch: Sequence[Write]) -> str | None:
         fault = self._fault
-        if fault.error or (fault.failing and self._draws.happens(fault.failing)):
+        if fault.error or (fault.failing and self._draws.draw_bool(fault.failing)):
             return _IO_ERROR
         return _NO_SPACE if fault.full and any(write.records for write in batch) else None
 
-    # ── the end of a boot ────────────────────────────────────────────────────────────────────
+    # ── crashes ──────────────────────────────────────────────────────────────────────────────
 
     def crash(self, lose: Lose) -> None:
-        """Keep the pending writes, lose some of them, or lose the whole disk."""
+        """Simulate a crash. `lose` selects the data loss: none, unsynced writes, or all files."""
         self._generation += 1
         if lose == "disk":
             self._files.clear()
@@ -184,23 +185,24 @@ class Disk:
                 for write in pending:
                     file.apply(write)
             else:
-                torn = self._write_prefix(file, pending)
-                if torn and self._draws.happens(_HALF):
-                    file.tail = self._torn(torn)
+                torn = self._persist_random_prefix(file, pending)
+                if torn and self._draws.draw_bool(_HALF):
+                    file.tail = self._tear_record(torn)
 
-    def _torn(self, record: bytes) -> bytes:
-        """Return the remains of a record that was being written.
+    def _tear_record(self, record: bytes) -> bytes:
+        """Return a torn version of a record whose write was interrupted.
 
-        Its beginning, perhaps followed by zeros where the file had already grown.
+        The result is a prefix of the record, sometimes padded with zeros as if the file had already
+        been extended.
         """
         size = 1 + self._draws.next() % (len(record) - 1)
         grown = record[:size].ljust(len(record), b"\0")
         # If the missing part consisted of zeros, the grown file would contain the whole record.
-        if self._draws.happens(250_000) and grown != record:
+        if self._draws.draw_bool(250_000) and grown != record:
             return grown
         return record[:size]
 
-    def _write_prefix(self, file: File, pending: Sequence[Write]) -> bytes:
+    def _persist_random_prefix(self, file: File, pending: Sequence[Write]) -> bytes:
         """Write a random prefix of the pending writes to the disk.
 
         Returns the frame of the record that follows, if it is an append.
@@ -219,20 +221,27 @@ class Disk:
     # ── damage ───────────────────────────────────────────────────────────────────────────────
 
     def damage(self, share: int, folders: Sequence[str]) -> list[str]:
-        """Flip one bit in a share (parts per million) of the durable records, but in at least one.
+        """Flip one bit in a random fraction of the durable records, but in at least one record.
 
-        Only records in these folders that another record follows in the same file are hit: no crash
-        explains such damage. Returns what was hit.
+        The last record of a file is never corrupted, because that could be mistaken for a torn
+        write.
+
+        Args:
+            share: The fraction of records, in parts per million.
+            folders: The directories whose files may be corrupted.
+
+        Returns:
+            A description of each corrupted record.
         """
-        places = [
+        candidates = [
             (file, number)
             for file in self._files.values()
             if file.exists and any(file.name.startswith(folder) for folder in folders)
             for number in range(len(file.records) - 1)
         ]
-        hit = [place for place in places if self._draws.happens(share)]
-        if places and not hit:
-            hit = [places[self._draws.next() % len(places)]]
-        for file, number in hit:
+        corrupted = [candidate for candidate in candidates if self._draws.draw_bool(share)]
+        if candidates and not corrupted:
+            corrupted = [candidates[self._draws.next() % len(candidates)]]
+        for file, number in corrupted:
             file.flip(number, self._draws.next())
-        return [f"{file.name}, record {number + 1}" for file, number in hit]
+        return [f"{file.name}, record {number + 1}" for file, number in corrupted]

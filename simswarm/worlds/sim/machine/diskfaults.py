@@ -6,7 +6,7 @@
     failing   some fsyncs fail
     full      no space is left
 
-Not here: their effects (`disk.py`).
+Their effects are implemented in `disk.py`.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ class DiskFault(Value, frozen=True):
     """The faults of a disk. Probabilities are in parts per million."""
 
     slow: Duration = 0
-    """Added to every fsync."""
+    """A fixed latency added to every fsync."""
     full: bool = False
-    """Every write that needs space fails."""
+    """True if the disk is full, so that every write that needs space fails."""
     error: bool = False
-    """Every fsync fails."""
+    """True if every fsync fails with an I/O error."""
     failing: int = 0
     """Probability that an fsync fails."""
     slower: Distribution | None = None
@@ -32,4 +32,4 @@ class DiskFault(Value, frozen=True):
 
 
 NO_FAULT = DiskFault()
-"""No fault."""
+"""The fault settings of a healthy disk."""

@@ -3,7 +3,7 @@
     records    the written records, in order       damaged    by record: its changed bytes
     pending    not durable yet                     tail       part of a record after the last one
 
-Not here: when writes become durable, what a crash loses (`disk.py`).
+The timing of fsyncs and the data loss in a crash are implemented in `disk.py`.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from simswarm.worlds.sim.machine.spill_file import Records, SpillFile
 
 
 class File:
-    """One file."""
+    """The state of one file on a simulated disk."""
 
     def __init__(self, name: str, spill_file: SpillFile) -> None:
-        """Create an empty file; `spill_file` is its disk's."""
+        """Create an empty file that stores large records in its disk's `spill_file`."""
         self.name = name
         self._spill_file = spill_file
         self.exists = False
@@ -53,20 +53,20 @@ class File:
             frames[number] = damaged
         return b"".join((HEADER, *frames, self.tail))
 
-    def bytes_of(self, number: int) -> bytes:
+    def read_record(self, number: int) -> bytes:
         """Return the bytes of a record on the disk."""
         return self.damaged.get(number) or frame(self.records[number])
 
     def flip(self, number: int, bit: int) -> None:
         """Flip one bit of a record; `bit` is taken modulo the record's length in bits."""
-        bytes_ = bytearray(self.bytes_of(number))
+        bytes_ = bytearray(self.read_record(number))
         bit %= 8 * len(bytes_)
         bytes_[bit // 8] ^= 1 << bit % 8
         self.damaged[number] = bytes(bytes_)
 
 
 def split_appends(writes: Sequence[Write]) -> list[Write]:
-    """Split appends of several records into single ones."""
+    """Split each multi-record append into one append per record."""
     units: list[Write] = []
     for write in writes:
         if write.mode is WriteMode.APPEND:

@@ -4,14 +4,14 @@
         └──`retries` probes in a row fail──┴──> unhealthy
 
 Most programs pass every probe from some time on, so the result is calculated and no probe is
-simulated. Probes run one by one only where they ask other services (`needs: unhealthy`).
+simulated. Probes run one by one only if they depend on other services (`needs: unhealthy`).
 
 Invariants:
     I1. Unhealthy is final, because Swarm stops the container.
-    I2. No probe passes before the program has found what it needs at its start.
+    I2. No probe passes before the program's startup dependencies have responded.
 
 Source: moby daemon/health.go (monitor, handleProbeResult).
-Not here: what the engine reports (`engine.py`), and what the agent does then (`agent/task.py`).
+The resulting events are emitted in `engine.py`, and handled by the agent in `agent/task.py`.
 """
 
 from __future__ import annotations
@@ -35,98 +35,105 @@ CHECK_RETRIES = 3
 
 @dataclass(slots=True, eq=False, repr=False)
 class HealthMonitor:
-    """The health check of one container that has just started."""
+    """Simulates the health check of one container, beginning when the container starts."""
 
     env: SimEnvironment
     container: Container
     rules: Rules
     ready: Duration | None
-    """The time from the start until the program itself would pass a probe; None: never."""
+    """The time from the container's start until its application can pass a health probe, or None if
+    it never can.
+    """
     is_engine_up: Callable[[], bool]
     on_change: Callable[[Container, bool], None]
     """Called when the container becomes healthy (True) or unhealthy (False)."""
     _failures: int = 0
 
     def begin(self) -> None:
-        """Schedule the first probe, or the result if it can be calculated."""
+        """Start monitoring: schedule the first probe, or the final result if it is predictable."""
         if self.container.health_depends_on_others:
             self._schedule_probe()
-        elif self.container.awaits_needs:
-            delay, _ = first_health_result(self._check, None, self.rules)
+        elif self.container.awaits_dependencies:
+            delay, _ = predict_first_health_result(self._health_check_config, None, self.rules)
             self.env.call_in(delay, HealthMonitor._on_deadline, self)
         else:
-            self._schedule_result(self.ready)
+            self._schedule_health_result(self.ready)
 
-    def on_needs_found(self) -> None:
-        """Continue after the program has found what it needs, some time after `begin`."""
+    def on_dependencies_ready(self) -> None:
+        """Schedule the health result once the program's startup dependencies have responded."""
         if self.container.is_monitored and not self.container.health_depends_on_others:
-            self._schedule_result(None if self.ready is None else max(self.ready, self._age))
+            self._schedule_health_result(
+                None if self.ready is None else max(self.ready, self._container_age)
+            )
 
     @property
-    def _check(self) -> HealthCheck:
+    def _health_check_config(self) -> HealthCheck:
         return self.container.config.health or HealthCheck()
 
     @property
-    def _age(self) -> Duration:
+    def _container_age(self) -> Duration:
         return self.env.now - (self.container.started or 0)
 
-    def _report(self, healthy: bool) -> None:
+    def _report_health(self, healthy: bool) -> None:
         if self.container.is_monitored:
             self.on_change(self.container, healthy)
 
     # ── a calculated result ──────────────────────────────────────────────────────────────────
 
-    def _schedule_result(self, ready: Duration | None) -> None:
-        age, healthy = first_health_result(self._check, ready, self.rules)
-        if age > self._age:
-            self.env.call_in(age - self._age, self._report, healthy)
+    def _schedule_health_result(self, ready: Duration | None) -> None:
+        age, healthy = predict_first_health_result(self._health_check_config, ready, self.rules)
+        if age > self._container_age:
+            self.env.call_in(age - self._container_age, self._report_health, healthy)
         else:
-            self._report(healthy)
+            self._report_health(healthy)
 
     def _on_deadline(self) -> None:
-        if self.container.awaits_needs:
-            self._report(False)
+        if self.container.awaits_dependencies:
+            self._report_health(False)
 
     # ── probes, one by one ───────────────────────────────────────────────────────────────────
 
     def _schedule_probe(self) -> None:
-        delay, start_interval = probe_intervals(self._check, self.rules)
-        remaining = self._check.start_period - self._age
+        delay, start_interval = get_probe_intervals(self._health_check_config, self.rules)
+        remaining = self._health_check_config.start_period - self._container_age
         if remaining > 0 and not self.container.healthy:
             delay = start_interval
             if self.rules.check_ends_start_period:
                 delay = min(delay, remaining)
-        self.env.call_in(delay, HealthMonitor._probe, self)
+        self.env.call_in(delay, HealthMonitor._run_probe, self)
 
-    def _probe(self) -> None:
+    def _run_probe(self) -> None:
         program = self.container.program
         if program is None or not self.container.is_monitored:
             return
-        on_result = partial(self._on_probed, self._age)
-        is_ready = self.ready is not None and self.ready <= self._age
-        if is_ready and not self.container.awaits_needs and self.is_engine_up():
-            program.check_health(self._check.timeout or CHECK_TIMEOUT, on_result)
+        on_result = partial(self._on_probe_result, self._container_age)
+        is_ready = self.ready is not None and self.ready <= self._container_age
+        if is_ready and not self.container.awaits_dependencies and self.is_engine_up():
+            program.check_health(self._health_check_config.timeout or CHECK_TIMEOUT, on_result)
         else:
             on_result(False)
 
-    def _on_probed(self, began: Duration, passed: bool) -> None:
-        """Count the result of a probe that began at this age. Only a running engine counts."""
+    def _on_probe_result(self, began: Duration, passed: bool) -> None:
+        """Process the result of a health probe, unless the engine is down.
+
+        `began` is the container's age when the probe started.
+        """
         was_healthy = self.container.healthy
         if not self.is_engine_up():
             pass
         elif passed:
             self._failures = 0
             if not was_healthy:
-                self._report(True)
-        elif was_healthy or began >= self._check.start_period:
+                self._report_health(True)
+        elif was_healthy or began >= self._health_check_config.start_period:
             self._failures += 1
-            if self._failures >= (self._check.retries or CHECK_RETRIES):
-                self._report(False)
+            if self._failures >= (self._health_check_config.retries or CHECK_RETRIES):
+                self._report_health(False)
         if self.container.is_monitored:
             self._schedule_probe()
 
 
-def first_health_result(
+def predict_first_health_result(
     check: HealthCheck | None, ready: Duration | None, rules: Rules = DEFAULT_RULES
 ) -> tuple[Duration, bool]:
     """Return the time from the start until a container is healthy (True) or unhealthy (False).
@@ -137,7 +144,7 @@ def first_health_result(
     is unknown, so such a check passes as soon as the program is ready.
     """
     check = check or HealthCheck()
-    interval, start_interval = probe_intervals(check, rules)
+    interval, start_interval = get_probe_intervals(check, rules)
     # Time of the first check whose failure counts.
     counted = max(1, -(-check.start_period // start_interval)) * start_interval
     if check.start_period and rules.check_ends_start_period:
@@ -154,8 +161,8 @@ def first_health_result(
     return min(passed, unhealthy_at), passed <= unhealthy_at
 
 
-def probe_intervals(check: HealthCheck, rules: Rules) -> tuple[Duration, Duration]:
-    """Return the time between two probes: as a rule, and during the start period."""
+def get_probe_intervals(check: HealthCheck, rules: Rules) -> tuple[Duration, Duration]:
+    """Return the regular probe interval, and the interval during the start period."""
     interval = check.interval or CHECK_INTERVAL
     if not (check.start_period and rules.start_interval):
         return interval, interval

@@ -5,7 +5,7 @@ description behaves like `ImageBehaviour()`.
 
 Source of the defaults: the scenario format (pull 2 s, start 500 ms, listen 2 s, no exit); an
 image that stops on SIGTERM took 0.12 s in the median on Docker 20.10.24.
-Not here: the engine (`engine.py`), tags and digests (`registry.py`).
+The engine is implemented in `engine.py`, and tags and digests in `registry.py`.
 """
 
 from __future__ import annotations
@@ -16,35 +16,35 @@ from typing import Literal, TypeAlias
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.model.image_names import is_same_image, tagged
+from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.distributions import Distribution, Fixed
 
 CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
 LISTEN = Fixed(2 * SECOND)
-"""The guess for the time until a server listens."""
+"""The assumed time from a container's start until it accepts connections."""
 
 Sigterm: TypeAlias = Literal["finish", "drop", "ignore"]
 
 
 class Missing(Value, frozen=True, tag="missing"):
-    """The image doesn't exist: pulling it fails."""
+    """An image behaviour: the image doesn't exist, so every pull fails."""
 
 
 class CannotCreate(Value, frozen=True, tag="cannot-create"):
-    """The engine can't create containers: an invalid mount, an unknown option."""
+    """An image behaviour: container creation fails, for example due to an invalid mount."""
 
 
 class CannotStart(Value, frozen=True, tag="cannot-start"):
-    """The command can't be run: starting fails, and the container exits with code 127."""
+    """An image behaviour: the container fails to start, and exits with code 127."""
 
 
 class NeverHealthy(Value, frozen=True, tag="never-healthy"):
-    """The health check always fails."""
+    """An image behaviour: the container's health check always fails."""
 
 
 class Exit(Value, frozen=True):
-    """The container exits by itself after this time, with this code."""
+    """An image behaviour: the container exits with `code` after running for the time `after`."""
 
     after: Distribution
     code: int = 0
@@ -66,25 +66,27 @@ class ImageBehaviour(Value, frozen=True):
     """
     exit: Exit | None = None
     listen: Distribution | None = LISTEN
-    """Time from the start until it accepts connections; None: it never does."""
+    """The time from a container's start until it accepts connections, or None if it never does."""
     sigterm: Sigterm = "drop"
-    """`finish`: it stops accepting, and exits once its open requests are done. `drop`: it goes on
-    until `stop` is over. `ignore`: it goes on until SIGKILL.
+    """The reaction to SIGTERM.
+
+    `finish`: stop accepting connections, and exit once the open requests are done. `drop`: keep
+    serving until the `stop` time has elapsed. `ignore`: keep serving until SIGKILL.
     """
     entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
-    """Its `ENTRYPOINT` and `CMD`; both are empty if they aren't known."""
+    """The image's `ENTRYPOINT` and `CMD`; both are empty if they are unknown."""
     job: Distribution | None = None
-    """Without `exit`: the time after which the container of a job exits with code 0."""
+    """The time after which a job's container exits with code 0. Used only if `exit` isn't set."""
 
-    def exit_of(self, config: ContainerConfig) -> Exit | None:
-        """Return the way in which a container ends by itself; None if it doesn't."""
+    def get_exit_behaviour(self, config: ContainerConfig) -> Exit | None:
+        """Return when and with which code a container exits, or None if it runs indefinitely."""
         if self.exit is None and self.job is not None and config.is_job:
             return Exit(self.job)
         return self.exit
 
     def complete(self, config: ContainerConfig) -> ContainerConfig:
-        """Add the image's program to a container. Its own entrypoint also discards `CMD`."""
+        """Fill in the image's `ENTRYPOINT` and `CMD`, unless the container sets an entrypoint."""
         if config.command == ("",):
             return replace(config, command=())
         if config.command or not (self.entrypoint or self.command):
@@ -92,21 +94,25 @@ class ImageBehaviour(Value, frozen=True):
         return replace(config, command=self.entrypoint, args=config.args or self.command)
 
 
-class KnownService(Value, frozen=True):
-    """The behaviour that a service was seen to have with one image and one command."""
+class ObservedService(Value, frozen=True):
+    """The container behaviour measured on a real swarm for one service, image and command."""
 
     image: str
     program: tuple[str, ...]
     behaviour: ImageBehaviour
 
-    def runs(self, image: str, program: tuple[str, ...]) -> bool:
-        """True if this is the image and the command that were seen."""
-        return tagged(image) == tagged(self.image) and program == self.program
+    def matches(self, image: str, program: tuple[str, ...]) -> bool:
+        """Return True if the behaviour was observed with this image and command."""
+        return (
+            normalize_image_reference(image) == normalize_image_reference(self.image)
+            and program == self.program
+        )
 
     def without_failures(self) -> ImageBehaviour:
-        """Return the behaviour to expect of the service's next release.
+        """Return the observed behaviour without its startup, health check and exit failures.
 
-        A container that can't be created has a wrong setting, which no image mends.
+        This is the behaviour expected of the service's next release. A failure to create the
+        container is kept, because it stems from a wrong setting that a new image doesn't fix.
         """
         known, usual = self.behaviour, ImageBehaviour()
         return replace(
@@ -118,38 +124,40 @@ class KnownService(Value, frozen=True):
 
 
 class Images:
-    """The images of one world, by name; `default` is the behaviour of all others."""
+    """The behaviour of each image by name, with a default for unlisted images."""
 
     def __init__(self, default: ImageBehaviour = ImageBehaviour()) -> None:  # noqa: B008 - frozen
         self._default = default
         self.runs_commands = False
-        """True if a container's command takes precedence, as far as `shell.py` understands it."""
-        self.services: dict[str, KnownService] = {}
-        """By name: the services of a real swarm's copy."""
+        """True if containers run their commands, as far as `shell.py` can interpret them."""
+        self.services: dict[str, ObservedService] = {}
+        """The observed behaviour of services copied from a real swarm, by service name."""
         self._behaviours: dict[str, ImageBehaviour] = {}
         self.revision = 0
         """Increases whenever a behaviour is set."""
 
     @property
     def names(self) -> Collection[str]:
-        """The names that have a behaviour of their own."""
+        """The image names for which a behaviour has been set."""
         return self._behaviours.keys()
 
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
-        """Change an image's behaviour for the next pull, start, …, not for running containers."""
-        self._behaviours[_find_spelling(name, self._behaviours) or name] = behaviour
+        """Set an image's behaviour for future operations. Running containers aren't affected."""
+        self._behaviours[_find_equivalent_name(name, self._behaviours) or name] = behaviour
         self.revision += 1
 
     def of(self, name: str) -> ImageBehaviour:
-        """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
-        return self._behaviours.get(entry_name(name, self._behaviours), self._default)
+        """Return an image's behaviour, treating references such as `a` and `a:latest` as equal."""
+        return self._behaviours.get(find_matching_image_name(name, self._behaviours), self._default)
 
-    def of_service(self, service: str, image: str, program: tuple[str, ...]) -> ImageBehaviour:
-        """Return an image's behaviour in a service, whose own behaviour replaces the defaults."""
+    def get_service_behaviour(
+        self, service: str, image: str, program: tuple[str, ...]
+    ) -> ImageBehaviour:
+        """Return an image's behaviour, with defaults replaced by the service's observed values."""
         behaviour, known = self.of(image), self.services.get(service)
         if known is None:
             return behaviour
-        own = known.behaviour if known.runs(image, program) else known.without_failures()
+        own = known.behaviour if known.matches(image, program) else known.without_failures()
         unset = (
             field
             for field in own.__struct_fields__
@@ -157,28 +165,34 @@ class Images:
         )
         return replace(behaviour, **{field: getattr(own, field) for field in unset})
 
-    def of_container(self, config: ContainerConfig, image: str) -> ImageBehaviour:
-        """Return the behaviour of a container; `image` is the name of its image's version."""
-        return self.of_service(config.service, image, config.command + config.args)
+    def get_container_behaviour(self, config: ContainerConfig, image: str) -> ImageBehaviour:
+        """Return the behaviour of a container that runs the image version named `image`."""
+        return self.get_service_behaviour(config.service, image, config.command + config.args)
 
-    def follows_command(self, config: ContainerConfig) -> bool:
-        """True if a container does what its command says, and not what its service was seen to."""
+    def interprets_command(self, config: ContainerConfig) -> bool:
+        """Return True if a container's command is interpreted by the simulated shell.
+
+        This requires that `runs_commands` is set, and that no behaviour was observed for the
+        command on a real swarm.
+        """
         known = self.services.get(config.service)
-        is_seen = known is not None and known.runs(config.image, config.command + config.args)
-        return self.runs_commands and not is_seen
+        is_observed = known is not None and known.matches(
+            config.image, config.command + config.args
+        )
+        return self.runs_commands and not is_observed
 
 
-def entry_name(image: str, entries: Collection[str]) -> str:
-    """Return the entry that describes an image, however either is spelt.
+def find_matching_image_name(image: str, entries: Collection[str]) -> str:
+    """Return the entry that matches an image, treating equivalent image references as equal.
 
-    An entry for the digest takes precedence over one for the tag. Without any entry, return the
+    An entry for the digest takes precedence over one for the tag. If no entry matches, return the
     image's name without its digest.
     """
     plain = image.partition("@")[0]
-    return _find_spelling(image, entries) or _find_spelling(plain, entries) or plain
+    return _find_equivalent_name(image, entries) or _find_equivalent_name(plain, entries) or plain
 
 
-def _find_spelling(image: str, entries: Collection[str]) -> str | None:
+def _find_equivalent_name(image: str, entries: Collection[str]) -> str | None:
     if image in entries:
         return image
     return next((entry for entry in entries if is_same_image(entry, image)), None)

@@ -1,4 +1,4 @@
-"""The engine's plugins, as seen by a swarm: how long they take, and what fails.
+"""Simulates the latency and failures of volume plugins and secret drivers.
 
     volume plugins (CSI)    create cluster volumes, attach and detach them
     secret drivers          provide the payloads of secrets
@@ -7,7 +7,7 @@ An installed plugin exists on every machine; requests to a missing one fail. Vol
 data: creating a volume that exists, or releasing one that doesn't, succeeds, as the CSI
 specification demands. The payload from a secret driver is derived from the secret's name.
 
-Not here: when a volume plugin is called, and retries (`base/volume_queue.py`).
+Calls to volume plugins are scheduled and retried in `base/volume_queue.py`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ LOOKUP_TIME: Duration = 20 * MILLISECOND
 
 
 class VolumePlugin(Value, frozen=True):
-    """The behaviour of a volume plugin. Its time is a guess."""
+    """The behaviour of a simulated CSI volume plugin. The default latency is an assumption."""
 
     time: Distribution = Fixed(SECOND)
     """Duration of each request."""
@@ -42,11 +42,11 @@ class VolumePlugin(Value, frozen=True):
 
 
 class SecretDriver(Value, frozen=True):
-    """The behaviour of a secret driver. Its time is a guess."""
+    """The behaviour of a simulated secret driver. The default latency is an assumption."""
 
     time: Distribution = Fixed(100 * MILLISECOND)
     missing: tuple[str, ...] = ()
-    """The secrets that it doesn't have."""
+    """The names of the secrets that the driver can't provide."""
     reusable: bool = True
     """True if tasks share a payload, False if each gets its own."""
 
@@ -62,28 +62,28 @@ class Plugins:
 Request = CallVolumePlugin | CallSecretDriver
 
 
-def ask(
+def call_plugin(
     plugins: Plugins, command: Request, now: Instant, entropy: Entropy
 ) -> Generator[Duration, None, Outcome]:
-    """Ask a plugin: yield how long it takes, then return its answer."""
+    """Simulate a plugin call: yield its duration, then return its outcome."""
     plugin: VolumePlugin | SecretDriver | None
     match command:
-        case CallVolumePlugin(name, act, volume):
-            plugin, what = plugins.volumes.get(name), f"{act}/{volume}"
+        case CallVolumePlugin(name, operation, volume):
+            plugin, stream_name = plugins.volumes.get(name), f"{operation}/{volume}"
         case CallSecretDriver(name, secret, task=task):
-            plugin, what = plugins.secrets.get(name), f"secret/{secret}/{task}"
+            plugin, stream_name = plugins.secrets.get(name), f"secret/{secret}/{task}"
     if plugin is None:
         yield LOOKUP_TIME
     else:
-        yield sampler(plugin.time).at(Draws(entropy.fork(f"{what}/{now}")).next())
+        yield sampler(plugin.time).at(Draws(entropy.fork(f"{stream_name}/{now}")).next())
     if isinstance(command, CallVolumePlugin):
-        return _volume_outcome(plugins.volumes.get(command.plugin), command)
-    return _secret_outcome(plugins.secrets.get(command.driver), command)
+        return _simulate_volume_call(plugins.volumes.get(command.plugin), command)
+    return _simulate_secret_call(plugins.secrets.get(command.driver), command)
 
 
-def _volume_outcome(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
+def _simulate_volume_call(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
     if plugin is None:
-        return _no_such(command.plugin)
+        return _plugin_not_found(command.plugin)
     if command.operation in plugin.fails:
         return Failed(
             f"rpc error: code = Internal desc = can't {command.operation} {command.volume}"
@@ -91,15 +91,15 @@ def _volume_outcome(plugin: VolumePlugin | None, command: CallVolumePlugin) -> O
     return Done()
 
 
-def _secret_outcome(driver: SecretDriver | None, command: CallSecretDriver) -> Outcome:
+def _simulate_secret_call(driver: SecretDriver | None, command: CallSecretDriver) -> Outcome:
     if driver is None:
-        return _no_such(command.driver)
+        return _plugin_not_found(command.driver)
     if command.secret in driver.missing:
         return Failed(f"{command.driver} has no secret {command.secret}")
-    whose = "" if driver.reusable else f" for {command.task}"
-    data = f"{command.secret} of {command.driver}{whose}".encode()
+    task_suffix = "" if driver.reusable else f" for {command.task}"
+    data = f"{command.secret} of {command.driver}{task_suffix}".encode()
     return Done(provided=SecretPayload(data, driver.reusable))
 
 
-def _no_such(plugin: str) -> Failed:
+def _plugin_not_found(plugin: str) -> Failed:
     return Failed(f'plugin "{plugin}" not found')

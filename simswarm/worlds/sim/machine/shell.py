@@ -23,7 +23,8 @@ from simswarm.swarm.base.engine import ContainerConfig, ContainerFile
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration
 
 COMMAND_LIMIT = 10_000
-"""At most this many commands of a process are interpreted, so that an endless loop ends."""
+"""The maximum number of shell commands interpreted per process, as a guard against infinite loops.
+"""
 TEXT_LIMIT = 8192
 DEPTH_LIMIT = 16
 FOREVER: Duration = 100_000 * HOUR
@@ -32,15 +33,15 @@ _PART = re.compile(r"""'[^']*'|"[^"\\`]*"|(?:\$\(\([^()]*\)\)|[^\s'"\\`;&|<>()*?
 _TOKEN = re.compile(rf"[ \t]*(&&|\|\||1?>&2|[;&\n]|(?:{_PART.pattern})++)")
 _VARIABLE = re.compile(r"\$(?:\(\( *\$?(\w+) *([-+]) *([0-9]{1,9}) *\)\)|\{(\w+)\}|(\w+)|)")
 _SET_BY_SHELL = re.compile(r"[0-9]\w+|0|_|PATH|HOME|PWD|S?RANDOM|SECONDS|E?UID|PPID|SHLVL|BASH\w*")
-_SYSTEM_FOLDER = re.compile(r"^(/usr)?/bin/")
-"""Elsewhere, a program called `test` or `sleep` is the image's own."""
+_SYSTEM_BIN_DIRECTORY = re.compile(r"^(/usr)?/bin/")
+"""The directories of standard programs. Elsewhere, `test` or `sleep` is specific to the image."""
 _SEPARATORS = (";", "\n", "&", "&&", "||")
 _TO_STDERR = (">&2", "1>&2")
 _UNITS = {"": SECOND, "s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
 
 
 class UnknownCommand(Exception):
-    """The process does something that isn't simulated; the text names it."""
+    """Raised for a program or shell syntax that isn't simulated; the message names it."""
 
 
 class Output(NamedTuple):
@@ -53,30 +54,30 @@ class Output(NamedTuple):
 Process: TypeAlias = Generator[Output | Duration, None, int]
 
 
-class _Exit(Exception):
-    """The script ends with the code in `args[0]`."""
+class _ScriptExit(Exception):
+    """Raised to terminate a shell script. `args[0]` is the exit code."""
 
 
-class _Loop(NamedTuple):
+class _ShellLoop(NamedTuple):
     condition: _Script
     body: _Script
 
 
-_Script: TypeAlias = list[tuple[list[str] | _Loop, str]]
+_Script: TypeAlias = list[tuple[list[str] | _ShellLoop, str]]
 """Commands, each with the separator that follows it."""
 
 
 @dataclass(eq=False)
 class Shell:
-    """The environment of one process."""
+    """A minimal shell interpreter, with the environment of one container process."""
 
     variables: dict[str, str] = field(default_factory=dict)
     files: Mapping[str, ContainerFile] = field(default_factory=dict)
-    """By path."""
+    """The container's secrets and configs, by path."""
     hosts: Mapping[str, str] = field(default_factory=dict)
     """Addresses by name."""
     stdin: bytes | None = b""
-    """None: it stays open without input."""
+    """The data on standard input, or None if it stays open without any input."""
     has_terminal: bool = False
     """Set for `docker exec -t`."""
     _commands: int = 0
@@ -96,12 +97,12 @@ class Shell:
     def run(self, words: Sequence[str]) -> Process:
         """Run a program with its arguments."""
         try:
-            return (yield from self._program(words))
-        except _Exit as end:
+            return (yield from self._run_program(words))
+        except _ScriptExit as end:
             return int(end.args[0])
 
-    def _program(self, words: Sequence[str]) -> Process:
-        match [_SYSTEM_FOLDER.sub("", word) for word in words[:1]] + list(words[1:]):
+    def _run_program(self, words: Sequence[str]) -> Process:
+        match [_SYSTEM_BIN_DIRECTORY.sub("", word) for word in words[:1]] + list(words[1:]):
             case ["trap", _, *signals] if {"0", "EXIT", "ERR"} & {*signals} and "exit" in words[1]:
                 raise UnknownCommand(" ".join(words))  # it changes the exit code
             case ["true" | ":" | "trap", *_]:
@@ -109,82 +110,95 @@ class Shell:
             case ["false", *_]:
                 return 1
             case ["exit", code]:
-                raise _Exit(_number(code) % 256)
+                raise _ScriptExit(_parse_number(code) % 256)
             case ["exec", program, *arguments] if posixpath.basename(program) != "exec":
-                raise _Exit((yield from self._program([program, *arguments])))
+                raise _ScriptExit((yield from self._run_program([program, *arguments])))
             case ["sleep", text]:
-                self._background = max(0, self._background - _duration(text))
-                yield _duration(text)
+                self._background = max(0, self._background - _parse_duration(text))
+                yield _parse_duration(text)
             case ["wait"]:
                 yield self._background
                 self._background = 0
             case ["echo", flags, *texts] if re.fullmatch("-[neE]+", flags):
                 if "e" in flags and any("\\" in text for text in texts):
                     raise UnknownCommand(" ".join(words))
-                yield Output(" ".join(texts).encode() + b"\n" * ("n" not in flags))
+                newline = b"" if "n" in flags else b"\n"
+                yield Output(" ".join(texts).encode() + newline)
             case ["echo", *texts]:
-                yield _lines([" ".join(texts)])
+                yield _lines_to_output([" ".join(texts)])
             case ["hostname"]:
-                yield _lines([self.variables.get("HOSTNAME", "")])
+                yield _lines_to_output([self.variables.get("HOSTNAME", "")])
             case ["tty"] if self.has_terminal:
-                yield _lines(["/dev/pts/0"])
+                yield _lines_to_output(["/dev/pts/0"])
             case ["env"]:
-                yield _lines([f"{name}={value}" for name, value in self.variables.items()])
+                yield _lines_to_output(
+                    [f"{name}={value}" for name, value in self.variables.items()]
+                )
             case ["nslookup", name] if name in self.hosts:
-                yield _lines([f"Name:\t{name}", f"Address: {self.hosts[name]}"])
+                yield _lines_to_output([f"Name:\t{name}", f"Address: {self.hosts[name]}"])
             case ["cat"] if self.stdin is not None:
                 yield Output(self.stdin)
             case ["cat" | "ls" as program, *paths] if paths:
-                return (yield from self._read(program, paths))
+                return (yield from self._run_cat_or_ls(program, paths))
             case ["[", left, test, right, "]"] | ["test", left, test, right]:
-                return int(not _compare(left, test, right))
+                return int(not _evaluate_comparison(left, test, right))
             case ["sh" | "ash" | "bash", "-c", text] if self._depth < DEPTH_LIMIT:
-                return (yield from self._shell(text))
+                return (yield from self._run_shell(text))
             case _:
                 raise UnknownCommand(" ".join(words))
         return 0
 
-    def _read(self, program: str, words: Sequence[str]) -> Process:
-        """Print files or folders. Only secrets and configs are known, not the image's files."""
+    def _run_cat_or_ls(self, program: str, words: Sequence[str]) -> Process:
+        """Simulate `cat` or `ls`. Only secrets and configs exist, not the image's files."""
         options = [word for word in words if program == "ls" and re.fullmatch("-[1aAl]+", word)]
         paths, flags = [word for word in words if word not in options], "".join(options)
         if not paths:
             raise UnknownCommand(" ".join([program, *words]))
-        code, shown, folders = 0, list[str](), list[list[str]]()
-        for given in paths:
-            path = posixpath.normpath(posixpath.join("/", given))
-            folder = path.rstrip("/") + "/"
-            inside = [name.removeprefix(folder) for name in self.files if name.startswith(folder)]
+        code, output_lines, listings = 0, list[str](), list[list[str]]()
+        for argument in paths:
+            path = posixpath.normpath(posixpath.join("/", argument))
+            directory = path.rstrip("/") + "/"
+            inside = [
+                name.removeprefix(directory) for name in self.files if name.startswith(directory)
+            ]
             if path in self.files and program == "cat":
                 yield Output(self.files[path].data)
             elif path in self.files:
-                shown.append(self._entry(path, given, flags))
+                output_lines.append(self._format_ls_entry(path, argument, flags))
             elif inside and program == "ls":
-                title = [f"{given}:"] * (len(paths) > 1)
-                folders.append(title + self._listing(folder, inside, flags))
-            elif not inside and folder.startswith("/run/secrets/"):
-                yield Output(f"{program}: {given}: No such file or directory\n".encode(), True)
+                title = [f"{argument}:"] if len(paths) > 1 else []
+                listings.append(title + self._list_directory(directory, inside, flags))
+            elif not inside and directory.startswith("/run/secrets/"):
+                yield Output(f"{program}: {argument}: No such file or directory\n".encode(), True)
                 code = 1
             else:
-                raise UnknownCommand(f"{program} {given}")
-        for lines in folders:
-            shown += [""] * bool(shown) + lines
-        if shown:
-            yield _lines(shown)
+                raise UnknownCommand(f"{program} {argument}")
+        for lines in listings:
+            if output_lines:
+                output_lines.append("")
+            output_lines += lines
+        if output_lines:
+            yield _lines_to_output(output_lines)
         return code
 
-    def _listing(self, folder: str, inside: Sequence[str], flags: str) -> list[str]:
+    def _list_directory(self, directory: str, inside: Sequence[str], flags: str) -> list[str]:
         names = sorted({path.partition("/")[0] for path in inside} | {".", ".."})
-        hidden = r"$" if "a" in flags else r"\.\.?$" if "A" in flags else r"\."
-        names = [name for name in names if not re.match(hidden, name)]
+        if "a" not in flags:
+            hidden = r"\.\.?$" if "A" in flags else r"\."
+            names = [name for name in names if not re.match(hidden, name)]
+        else:
+            names = [name for name in names if name]
         sizes = (
-            len(self.files[folder + name].data) for name in names if folder + name in self.files
+            len(self.files[directory + name].data)
+            for name in names
+            if directory + name in self.files
         )
-        total = [f"total {sum(4 * math.ceil(size / 4096) for size in sizes)}"] * ("l" in flags)
-        return total + [self._entry(folder + name, name, flags) for name in names]
+        kilobytes = sum(4 * math.ceil(size / 4096) for size in sizes)
+        total = [f"total {kilobytes}"] if "l" in flags else []
+        return total + [self._format_ls_entry(directory + name, name, flags) for name in names]
 
-    def _entry(self, path: str, name: str, flags: str) -> str:
-        """Return a line of `ls`, as BusyBox writes it. Files have no time."""
+    def _format_ls_entry(self, path: str, name: str, flags: str) -> str:
+        """Format one line of `ls` output in BusyBox's format. File times aren't simulated."""
         if "l" not in flags:
             return name
         file = self.files.get(path) or ContainerFile(path, b"", mode=0o755)
@@ -194,16 +208,16 @@ class Shell:
         user, group = ("root" if id == "0" else id for id in (file.uid, file.gid))
         return f"{mode}    1 {user:8} {group:8} {len(file.data):9} Jan  1  1970 {name}"
 
-    def _shell(self, text: str) -> Process:
+    def _run_shell(self, text: str) -> Process:
         self._depth += 1
         try:
-            return (yield from self._script(_parse(_tokens(text), "", self._depth)))
-        except _Exit as end:
+            return (yield from self._run_script(_parse_script(_tokenize(text), "", self._depth)))
+        except _ScriptExit as end:
             return int(end.args[0])
         finally:
             self._depth -= 1
 
-    def _script(self, script: _Script) -> Process:
+    def _run_script(self, script: _Script) -> Process:
         code, before = 0, ";"
         for command, separator in script:
             skip, before = before == ("&&" if code else "||"), separator
@@ -214,26 +228,33 @@ class Shell:
                 continue
             match command, separator:
                 case list(words), "&" if words[:-1] == ["sleep"]:
-                    self._background = max(self._background, _duration(self._expand(words[1])))
+                    self._background = max(
+                        self._background, _parse_duration(self._expand_token(words[1]))
+                    )
                 case _, "&":
                     raise UnknownCommand("a background job")
-                case _Loop(condition, body), _:
+                case _ShellLoop(condition, body), _:
                     code = 0
-                    while (yield from self._script(condition)) == 0:
-                        code = yield from self._script(body)
+                    while (yield from self._run_script(condition)) == 0:
+                        code = yield from self._run_script(body)
                 case ["exit"], _:
-                    raise _Exit(code)
+                    raise _ScriptExit(code)
                 case list(words), _:
-                    code = yield from self._command(words)
+                    code = yield from self._run_command(words)
         return code
 
-    def _command(self, tokens: list[str]) -> Process:
+    def _run_command(self, tokens: list[str]) -> Process:
         if len(tokens) == 1 and re.match(r"[A-Za-z_]\w*=", tokens[0]):
-            name, _, value = self._expand(tokens[0]).partition("=")
+            name, _, value = self._expand_token(tokens[0]).partition("=")
             self.variables[name] = value
             return 0
-        words = [word for token in tokens if token not in _TO_STDERR for word in self._split(token)]
-        process, redirects = self._program(words), any(token in _TO_STDERR for token in tokens)
+        words = [
+            word
+            for token in tokens
+            if token not in _TO_STDERR
+            for word in self._split_into_words(token)
+        ]
+        process, redirects = self._run_program(words), any(token in _TO_STDERR for token in tokens)
         while True:
             try:
                 step = next(process)
@@ -241,11 +262,11 @@ class Shell:
                 return int(end.value)
             yield Output(step.data, True) if redirects and isinstance(step, Output) else step
 
-    def _split(self, token: str) -> list[str]:
+    def _split_into_words(self, token: str) -> list[str]:
         """Expand a token to words: a shell splits the values of variables outside quotes."""
-        parts, text = _PART.findall(token), self._expand(token)
+        parts, text = _PART.findall(token), self._expand_token(token)
         values = "".join(
-            self._expand(part) for part in parts if "$" in part and part[0] not in "'\""
+            self._expand_token(part) for part in parts if "$" in part and part[0] not in "'\""
         )
         has_quotes = any(part[0] in "'\"" for part in parts)
         if (
@@ -256,40 +277,42 @@ class Shell:
             raise UnknownCommand(token)
         return [text] if has_quotes else text.split()
 
-    def _expand(self, token: str) -> str:
+    def _expand_token(self, token: str) -> str:
         text = "".join(
-            part[1:-1] if part[0] == "'" else _VARIABLE.sub(self._value, part.strip('"'))
+            part[1:-1]
+            if part[0] == "'"
+            else _VARIABLE.sub(self._evaluate_substitution, part.strip('"'))
             for part in _PART.findall(token)
         )
         if len(text) > TEXT_LIMIT:
             raise UnknownCommand(f"a word of more than {TEXT_LIMIT} characters")
         return text
 
-    def _value(self, found: re.Match[str]) -> str:
-        if found[1]:
+    def _evaluate_substitution(self, match: re.Match[str]) -> str:
+        if match[1]:
             if (
-                found[1] not in self.variables
-                and found[1].isalpha()
-                and _SET_BY_SHELL.fullmatch(found[1])
+                match[1] not in self.variables
+                and match[1].isalpha()
+                and _SET_BY_SHELL.fullmatch(match[1])
             ):
-                raise UnknownCommand(found.string)
-            left = found[1] if found[1].isdigit() else self.variables.get(found[1]) or "0"
-            return str(_number(left) + int(found[2] + found[3]))
-        name = found[4] or found[5]
+                raise UnknownCommand(match.string)
+            left = match[1] if match[1].isdigit() else self.variables.get(match[1]) or "0"
+            return str(_parse_number(left) + int(match[2] + match[3]))
+        name = match[4] or match[5]
         if not name or (name not in self.variables and _SET_BY_SHELL.fullmatch(name)):
-            raise UnknownCommand(found.string)
+            raise UnknownCommand(match.string)
         return self.variables.get(name, "")
 
 
 def health_check_passes(shell: Shell, test: Sequence[str]) -> bool | None:
     """Return True if the command of a health check succeeds; None if it isn't understood."""
     words = ("sh", "-c", *test[1:]) if test and test[0] == "CMD-SHELL" else test[1:]
-    outcome = outcome_of(shell, words)
+    outcome = run_to_completion(shell, words)
     return None if outcome is None else outcome[0] == 0
 
 
-def outcome_of(shell: Shell, words: Sequence[str]) -> tuple[int, str] | None:
-    """Run a command without its pauses; return its exit code and output, or None if unknown."""
+def run_to_completion(shell: Shell, words: Sequence[str]) -> tuple[int, str] | None:
+    """Run a command, skipping sleeps. Return its exit code and output, or None if unsupported."""
     process, output = shell.run(words), b""
     try:
         while True:
@@ -301,18 +324,18 @@ def outcome_of(shell: Shell, words: Sequence[str]) -> tuple[int, str] | None:
         return None
 
 
-def _tokens(text: str) -> deque[str]:
+def _tokenize(text: str) -> deque[str]:
     tokens, position, text = deque[str](), 0, text.strip()
     while position < len(text):
-        found = _TOKEN.match(text, position)
-        if found is None or _is_pattern(found[1]):
+        match = _TOKEN.match(text, position)
+        if match is None or _has_shell_expansion(match[1]):
             raise UnknownCommand(text)
-        tokens.append(found[1])
-        position = found.end()
+        tokens.append(match[1])
+        position = match.end()
     return tokens
 
 
-def _is_pattern(token: str) -> bool:
+def _has_shell_expansion(token: str) -> bool:
     """Return True if a shell may expand a word: `{a,b}`, `{1..3}`, `[ab]` or `~`."""
     bare = "".join("_" if part[0] in "'\"" else part for part in _PART.findall(token))
     return ("[" in bare and "]" in bare) or re.search(
@@ -320,8 +343,8 @@ def _is_pattern(token: str) -> bool:
     ) is not None
 
 
-def _parse(tokens: deque[str], end: str, depth: int) -> _Script:
-    """Read commands up to the keyword `end`, or all if it is empty."""
+def _parse_script(tokens: deque[str], end: str, depth: int) -> _Script:
+    """Parse shell commands up to the keyword `end`, or to the last token if `end` is empty."""
     script: _Script = []
     while tokens:
         first = tokens.popleft()
@@ -329,9 +352,11 @@ def _parse(tokens: deque[str], end: str, depth: int) -> _Script:
             return script
         if first == "\n":
             continue
-        command: list[str] | _Loop
+        command: list[str] | _ShellLoop
         if first == "while" and depth < DEPTH_LIMIT:
-            command = _Loop(_parse(tokens, "do", depth + 1), _parse(tokens, "done", depth + 1))
+            command = _ShellLoop(
+                _parse_script(tokens, "do", depth + 1), _parse_script(tokens, "done", depth + 1)
+            )
         else:
             command = [first]
             while tokens and tokens[0] not in _SEPARATORS:
@@ -342,28 +367,28 @@ def _parse(tokens: deque[str], end: str, depth: int) -> _Script:
     return script
 
 
-def _lines(lines: Sequence[str]) -> Output:
+def _lines_to_output(lines: Sequence[str]) -> Output:
     return Output("".join(f"{line}\n" for line in lines).encode())
 
 
-def _number(text: str) -> int:
+def _parse_number(text: str) -> int:
     if not re.fullmatch(r"-?[0-9]{1,18}", text):
         raise UnknownCommand(f"'{text}' as a number")
     return int(text)
 
 
-def _duration(text: str) -> Duration:
+def _parse_duration(text: str) -> Duration:
     if text in ("inf", "infinity"):
         return FOREVER
-    found = re.fullmatch(r"([0-9]{1,18}|[0-9]{0,18}\.[0-9]+)([smhd]?)", text)
-    if found is None:
+    match = re.fullmatch(r"([0-9]{1,18}|[0-9]{0,18}\.[0-9]+)([smhd]?)", text)
+    if match is None:
         raise UnknownCommand(f"sleep {text}")
-    return min(round(float(found[1]) * _UNITS[found[2]]), FOREVER)
+    return min(round(float(match[1]) * _UNITS[match[2]]), FOREVER)
 
 
-def _compare(left: str, test: str, right: str) -> bool:
+def _evaluate_comparison(left: str, test: str, right: str) -> bool:
     if test in ("=", "!="):
         return (left == right) == (test == "=")
     if test not in ("-lt", "-le", "-eq", "-ne", "-ge", "-gt"):
         raise UnknownCommand(f"test {test}")
-    return bool(getattr(operator, test[1:])(_number(left), _number(right)))
+    return bool(getattr(operator, test[1:])(_parse_number(left), _parse_number(right)))

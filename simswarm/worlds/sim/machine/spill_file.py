@@ -4,9 +4,9 @@ Managers write every change, but read their log only when they restart. With 100
 gigabytes, in records of some hundred changes each. Small swarms write no such records.
 
 Invariant:
-    I1. A record is read as it was added, as long as the disk lives; its place is not used again.
+    I1. A stored record reads back unchanged for the lifetime of the disk; space is never reused.
 
-Not here: the content of files (`files.py`).
+The simulated files that use this storage are implemented in `files.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ LARGE = 1 << 14
 """Records of at least this many bytes are spilled."""
 
 
-class _Place(NamedTuple):
+class _FileExtent(NamedTuple):
     begin: int
     size: int
 
@@ -34,16 +34,16 @@ class SpillFile:
         self._file: IO[bytes] | None = None
         self._end = 0
 
-    def store(self, record: bytes) -> bytes | _Place:
-        """Store a record and return its place, or the record itself if it is small.
+    def store(self, record: bytes) -> bytes | _FileExtent:
+        """Store a record and return its location, or the record itself if it is small.
 
-        Also returns the record itself if there is no room on the disk.
+        Also returns the record itself if the temporary file can't be written.
         """
         if len(record) < LARGE:
             return record
         try:
             if self._file is None:
-                self._file = _new_file()
+                self._file = _create_temporary_file()
                 # not __del__: in a cycle of garbage the file may be finalized first, and warn
                 finalize(self, self._file.close)
             self._file.seek(self._end)
@@ -51,18 +51,18 @@ class SpillFile:
                 return record
         except OSError:
             return record
-        place = _Place(self._end, len(record))
+        place = _FileExtent(self._end, len(record))
         self._end += len(record)
         return place
 
-    def read(self, place: _Place) -> bytes:
-        """Return the record at this place."""
+    def read(self, place: _FileExtent) -> bytes:
+        """Return the record stored at this location."""
         assert self._file is not None
         self._file.seek(place.begin)
         return self._file.read(place.size)
 
 
-def _new_file() -> IO[bytes]:
+def _create_temporary_file() -> IO[bytes]:
     return TemporaryFile(prefix="simswarm-", buffering=0)
 
 
@@ -80,11 +80,13 @@ class Records:
 
     def __iter__(self) -> Iterator[bytes]:
         read = self._spill_file.read
-        return (read(one) if isinstance(one, _Place) else one for one in self._records)
+        return (
+            read(record) if isinstance(record, _FileExtent) else record for record in self._records
+        )
 
     def __getitem__(self, number: int) -> bytes:
         record = self._records[number]
-        return self._spill_file.read(record) if isinstance(record, _Place) else record
+        return self._spill_file.read(record) if isinstance(record, _FileExtent) else record
 
     def add(self, records: Iterable[bytes]) -> None:
         for record in records:

@@ -10,12 +10,12 @@ a new entry; the old one is then ignored.
 Invariants:
     I1. A timer fires once for the last deadline set, never before it, and not after it was
         cancelled, even if it had already fired while the node was too busy to take the input.
-    I2. At most one queue entry of a timer is in force.
+    I2. At most one queue entry of a timer is valid.
     I3. A machine with late timers fires each one later by a random time, never earlier; timers
         without lateness take no draws.
 
 Deadlines are lazy because that is several times cheaper than interrupting a SimPy process.
-Not here: the reaction to a timer (`driver.py`).
+Expired timers are delivered to the node in `driver.py`.
 """
 
 from __future__ import annotations
@@ -32,34 +32,34 @@ _NEVER = -1
 
 
 class Timer:
-    """One timer of the current boot."""
+    """A timer that a node has set since it last booted."""
 
     __slots__ = ("_late", "_timers", "armed", "deadline", "fired", "key", "waiting")
 
     def __init__(self, timers: Timers, key: TimerKey) -> None:
         self._timers = timers
         self.armed = _NEVER
-        """The time of the queue entry in force."""
+        """The time of the timer's valid queue entry, or `_NEVER`."""
         self.key = key
         self.deadline = _NEVER
-        """On the node's monotonic clock."""
+        """The expiry time, on the node's monotonic clock."""
         self.fired = TimerFired(key)
         self.waiting = False
-        """It has fired, but the node hasn't processed that yet."""
+        """True if the timer has fired, but the node hasn't processed it yet."""
         self._late = False
-        """Its deadline has passed, but it fires late."""
+        """True if the deadline has passed and the timer is waiting out an injected delay."""
 
     def arm(self, at: Instant) -> None:
-        """Make sure that a queue entry comes no later than `at`."""
+        """Ensure that the kernel's event queue has an entry for this timer no later than `at`."""
         if self.armed == _NEVER or at < self.armed:
             self.armed = at
-            self._timers.env.call_at(at, self._on_entry, at)
+            self._timers.env.call_at(at, self._on_scheduled_wakeup, at)
 
     def disarm(self) -> None:
-        """Ignore the queue entry in force."""
+        """Invalidate the timer's entry in the event queue, so that the entry is ignored."""
         self.armed = _NEVER
 
-    def _on_entry(self, at: Instant) -> None:
+    def _on_scheduled_wakeup(self, at: Instant) -> None:
         if self.armed != at:
             return  # An earlier deadline has replaced it.
         self.armed = _NEVER
@@ -67,13 +67,13 @@ class Timer:
         if self.deadline == _NEVER:
             timers.forget(self)
             return
-        due = timers.clock.instant(self.deadline)
+        due = timers.clock.to_simulated_time(self.deadline)
         if due > at:
             self._late = False
             self.arm(due)
         elif timers.lateness is not None and not self._late:
             self._late = True
-            self.arm(at + timers.lateness_of_next())
+            self.arm(at + timers.draw_lateness())
         else:
             self._late = False
             self.deadline = _NEVER
@@ -81,7 +81,7 @@ class Timer:
 
 
 class Timers:
-    """The timers of a node since its last boot."""
+    """The timers that a node has set since its last boot."""
 
     def __init__(
         self, env: SimEnvironment, clock: Clock, on_fired: Callable[[Timer], None]
@@ -95,13 +95,13 @@ class Timers:
         self._draws: Draws | None = None
 
     def delay_timers(self, lateness: Sampler | None, draws: Draws) -> None:
-        """Let timers fire late by a random duration from now on; None: on time again."""
+        """Delay timers by a random duration from now on. Pass None to remove the delay."""
         self.lateness, self._draws = lateness, draws
 
-    def lateness_of_next(self) -> Duration:
-        """Draw how late the next timer fires."""
-        assert self.lateness is not None, "timers are on time"
-        assert self._draws is not None, "lateness is drawn"
+    def draw_lateness(self) -> Duration:
+        """Draw the injected delay for the next timer."""
+        assert self.lateness is not None, "no timer delay is configured"
+        assert self._draws is not None, "delay_timers must be called first"
         return self._draws.duration(self.lateness)
 
     def set(self, key: TimerKey, at: Instant) -> None:
@@ -111,7 +111,7 @@ class Timers:
             timer = self._timers[key] = Timer(self, key)
         timer.deadline = max(at, 0)
         timer.waiting = False
-        timer.arm(max(self.env.now, self.clock.instant(at)))
+        timer.arm(max(self.env.now, self.clock.to_simulated_time(at)))
 
     def cancel(self, key: TimerKey) -> None:
         """Cancel a timer; ignored if it isn't set."""
@@ -122,7 +122,7 @@ class Timers:
             self.forget(timer)
 
     def forget(self, timer: Timer) -> None:
-        """Remove a timer that is neither set nor queued."""
+        """Delete a timer that has no deadline and no entry in the event queue."""
         if timer.deadline == _NEVER == timer.armed and self._timers.get(timer.key) is timer:
             del self._timers[timer.key]
 
@@ -132,7 +132,7 @@ class Timers:
         for timer in self._timers.values():
             if timer.deadline != _NEVER:
                 timer.disarm()
-                timer.arm(max(now, self.clock.instant(timer.deadline)))
+                timer.arm(max(now, self.clock.to_simulated_time(timer.deadline)))
 
     def drop(self) -> None:
         """Remove all timers, because the node went down."""

@@ -1,4 +1,4 @@
-"""Network faults in force: partitions and shaped links, each with an id to heal it by.
+"""Tracks the active network faults: partitions and degraded links, each with an id for healing.
 
     partition [[m1, w1], [m2, m3]]     m1 ✂ m2, m1 ✂ m3, w1 ✂ m2, w1 ✂ m3, both ways
     link {from: m1, to: w1, loss: …}   m1 ⇄ w1, or only m1 → w1 (one-way)
@@ -13,12 +13,11 @@ whose route has this link. Routes avoid switches that are off and links that are
 not links that are bad, or cut only in one direction or for one kind of message.
 
 Invariants:
-    I1. A partition doesn't affect nodes that are in none of its groups: they reach everybody.
+    I1. A partition doesn't affect nodes that are in none of its groups: they reach all nodes.
     I2. A fault never affects a node's messages to itself.
     I3. Healing a fault twice, or one that has ended, does nothing.
 
-Not here: the effect of a faulty link on a message (`links.py`, `streams.py`), trace records
-(`world.py`).
+Faults are applied to messages in `links.py` and `streams.py`, and traced in `base_world.py`.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ FaultID: TypeAlias = int
 
 
 class LinkFault(Value, frozen=True):
-    """A fault of a link, in addition to the link's profile.
+    """The degradation injected into a network link: extra latency, packet loss and so on.
 
     Probabilities are in parts per million; a loss of a million cuts the link.
     """
@@ -56,7 +55,7 @@ class LinkFault(Value, frozen=True):
     burst: int = 0
     """Average number of consecutive losses (Gilbert's model); 0: losses are independent."""
     hold: bool = False
-    """Nothing is lost, but everything arrives only when the fault has ended."""
+    """True if the link buffers all messages, and delivers them only after the fault has ended."""
     mtu: int = 0
     """Larger messages (in bytes) never arrive; 0: no limit."""
     drop: tuple[str, ...] = ()
@@ -73,32 +72,35 @@ class Condition(Value, frozen=True):
 HEALTHY = Condition(False, LinkFault())
 
 
-Applies = Callable[[str, str], bool]
-"""Tells if something applies from a source to a target."""
+LinkPredicate = Callable[[str, str], bool]
+"""A predicate on one direction of a link: (source, target)."""
 
 
 LinkKind: TypeAlias = Literal["raft", "gossip", "overlay"]
-"""The kinds of messages that a firewall tells apart: port 2377 (the whole control plane), port 7946
-(gossip), port 4789 (requests between containers)."""
+"""The kinds of traffic that a firewall can distinguish by port.
+
+`raft` is port 2377 (the entire control plane), `gossip` is port 7946, and `overlay` is port 4789
+(traffic between containers).
+"""
 LINK_KINDS: tuple[LinkKind, ...] = get_args(LinkKind)
 
 
 class _Fault(NamedTuple):
-    """One fault."""
+    """An injected network fault, and the links that it affects."""
 
     fault: LinkFault | None
-    """None: the link is cut."""
-    concerns: Applies
-    healed: list[Applies]
-    """The directions in which it has ended."""
+    """The degradation of the link, or None if the link is cut."""
+    affects: LinkPredicate
+    healed: list[LinkPredicate]
+    """Predicates that match the directions in which the fault has been healed."""
     only: tuple[LinkKind, ...]
     """The kinds of links that it affects."""
 
-    def applies(self, source: str, target: str, kind: LinkKind) -> bool:
-        """True if the fault is in force in this direction."""
+    def is_active_on(self, source: str, target: str, kind: LinkKind) -> bool:
+        """Return True if the fault is active in this direction, for this kind of link."""
         return (
             kind in self.only
-            and self.concerns(source, target)
+            and self.affects(source, target)
             and not any(applies(source, target) for applies in self.healed)
         )
 
@@ -107,26 +109,26 @@ class NetworkFaults:
     """All network faults of a world."""
 
     def __init__(self, changed: Callable[[], None] = lambda: None) -> None:
-        """`changed` is called after every change, to apply the faults in force."""
+        """Create an empty set of faults. `changed` is called after every change."""
         self._on_change = changed
         self._faults: dict[FaultID, _Fault] = {}
-        self._last = 0
+        self._last_id = 0
         self.topology = PhysicalNetwork()
         self.switched_off: dict[str, None] = {}
         """Racks and switches without power."""
         self._routes: dict[str, Mapping[str, list[str]]] = {}
-        """By start and end; computed when needed."""
+        """Cache of the routes, by start and end vertex."""
 
     @property
-    def in_force(self) -> bool:
-        """True if a partition or a fault of a link hasn't ended."""
+    def has_active_faults(self) -> bool:
+        """True if any partition or link fault is active."""
         return bool(self._faults)
 
     def use_topology(self, topology: PhysicalNetwork) -> None:
-        """Route messages through this network from now on."""
+        """Set the physical network topology through which messages are routed."""
         self.topology = topology
         if topology.links:
-            self._changed()
+            self._notify_change()
 
     def set_power(self, switch: str, *, is_on: bool) -> None:
         """Switch a rack or a switch on or off."""
@@ -134,21 +136,23 @@ class NetworkFaults:
             del self.switched_off[switch]
         else:
             self.switched_off[switch] = None
-        self._changed()
+        self._notify_change()
 
-    def _changed(self) -> None:
+    def _notify_change(self) -> None:
         self._routes.clear()
         self._on_change()
 
     def partition(
         self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
     ) -> FaultID:
-        """Cut every link between two groups, in both directions; with `only`, of these kinds.
+        """Cut all links between nodes of different groups, in both directions.
+
+        `only` restricts the partition to the given kinds of links.
 
         Raises:
             InvalidSpec: a node is in two groups.
         """
-        return self._add(None, _between(groups), only)
+        return self._add_fault(None, _build_partition_predicate(groups), only)
 
     def shape(
         self,
@@ -162,134 +166,146 @@ class NetworkFaults:
         """Apply a fault to the links from `sources` to `targets`, and back unless `oneway`."""
         from_, to = dict.fromkeys(sources), dict.fromkeys(targets)
 
-        def concerns(source: str, target: str) -> bool:
+        def affects(source: str, target: str) -> bool:
             back = not oneway and source in to and target in from_
             return back or (source in from_ and target in to)
 
-        return self._add(None if fault.loss >= MILLION else fault, concerns, only)
+        return self._add_fault(None if fault.loss >= MILLION else fault, affects, only)
 
     def heal_all(self) -> None:
         self._faults.clear()
-        self._changed()
+        self._notify_change()
 
     def heal(self, fault: FaultID) -> bool:
-        """End one fault; False if it isn't in force."""
+        """Heal one fault. Return False if it isn't active."""
         ended = self._faults.pop(fault, None) is not None
-        self._changed()
+        self._notify_change()
         return ended
 
     def heal_nodes(self, names: Sequence[str]) -> None:
         """End every fault for the links of these nodes."""
         healed = dict.fromkeys(names)
-        self._heal_where(lambda source, target: source in healed or target in healed)
+        self._heal_matching_links(lambda source, target: source in healed or target in healed)
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
         """End every fault for links between different groups."""
-        self._heal_where(_between(groups))
+        self._heal_matching_links(_build_partition_predicate(groups))
 
-    def _heal_where(self, applies: Applies) -> None:
+    def _heal_matching_links(self, applies: LinkPredicate) -> None:
         for fault in self._faults.values():
             fault.healed.append(applies)
-        self._changed()
+        self._notify_change()
 
     def condition(self, source: str, target: str, kind: LinkKind = "raft") -> Condition:
         """Return the combined effect of all faults on this direction, for one kind of link."""
-        condition = self._direct(source, target, kind)
+        condition = self._combine_direct_faults(source, target, kind)
         if not self.topology.links:
             return condition
         start, end = map(self.topology.places.get, (source, target))
         if start is None or end is None or start == end:
             return condition
-        route = self._routes_from(start).get(end, [])
+        route = self._get_routes_from(start).get(end, [])
         cut, total = condition.cut or not route, condition.fault
         for ends in pairwise(route):
-            hop, cable = self._direct(*ends, kind), self.topology.graph.edges[ends]["cable"]
-            plain = LinkFault(latency=cable.latency, bandwidth=cable.bandwidth)
-            cut, total = cut or hop.cut, combined(total, combined(plain, hop.fault))
+            hop, physical_link = (
+                self._combine_direct_faults(*ends, kind),
+                self.topology.graph.edges[ends]["link"],
+            )
+            plain = LinkFault(latency=physical_link.latency, bandwidth=physical_link.bandwidth)
+            cut, total = (
+                cut or hop.cut,
+                merge_link_faults(total, merge_link_faults(plain, hop.fault)),
+            )
         return Condition(cut, total)
 
-    def islands(self) -> list[list[str]]:
+    def find_disconnected_groups(self) -> list[list[str]]:
         """Return the groups of nodes between which no physical route is left."""
         places, groups = self.topology.places, list[set[str]]()
         for start in dict.fromkeys(places.values()):
-            reached = set(self._routes_from(start))
+            reached = set(self._get_routes_from(start))
             joined = reached.union(*(group for group in groups if group & reached))
             groups = [*(group for group in groups if not group & reached), joined]
         return sorted([node for node in places if places[node] in group] for group in groups)
 
-    def _routes_from(self, start: str) -> Mapping[str, list[str]]:
+    def _get_routes_from(self, start: str) -> Mapping[str, list[str]]:
         if start not in self._routes:
-            self._routes[start] = self.topology.routes(start, self._works)
+            self._routes[start] = self.topology.routes(start, self._is_link_usable)
         return self._routes[start]
 
-    def _works(self, one: str, other: str) -> bool:
-        """True if routes can use a physical link."""
-        if one in self.switched_off or other in self.switched_off:
+    def _is_link_usable(self, first: str, second: str) -> bool:
+        """Return True if the physical link between two vertices is usable for routing."""
+        if first in self.switched_off or second in self.switched_off:
             return False
-        ways = ((one, other), (other, one))
-        return not all(self._direct(*way, kind).cut for way in ways for kind in LINK_KINDS)
+        directions = ((first, second), (second, first))
+        return not all(
+            self._combine_direct_faults(*direction, kind).cut
+            for direction in directions
+            for kind in LINK_KINDS
+        )
 
-    def _direct(self, source: str, target: str, kind: LinkKind) -> Condition:
-        """Combine the faults that name these two nodes, or these ends of a physical link."""
+    def _combine_direct_faults(self, source: str, target: str, kind: LinkKind) -> Condition:
+        """Merge the faults injected directly between `source` and `target`, ignoring routing."""
         if source == target or not self._faults:
             return HEALTHY
-        cut, sum_of = False, HEALTHY.fault
+        cut, total = False, HEALTHY.fault
         for fault in self._faults.values():
-            if not fault.applies(source, target, kind):
+            if not fault.is_active_on(source, target, kind):
                 continue
             if fault.fault is None:
                 cut = True
             else:
-                sum_of = combined(sum_of, fault.fault)
-        return Condition(cut, sum_of)
+                total = merge_link_faults(total, fault.fault)
+        return Condition(cut, total)
 
-    def _add(
-        self, fault: LinkFault | None, concerns: Applies, only: tuple[LinkKind, ...]
+    def _add_fault(
+        self, fault: LinkFault | None, affects: LinkPredicate, only: tuple[LinkKind, ...]
     ) -> FaultID:
-        self._last += 1
-        self._faults[self._last] = _Fault(fault, concerns, [], only)
-        self._changed()
-        return self._last
+        self._last_id += 1
+        self._faults[self._last_id] = _Fault(fault, affects, [], only)
+        self._notify_change()
+        return self._last_id
 
 
-def _between(groups: Sequence[Sequence[str]]) -> Applies:
-    """Return a function that tells if two nodes are in different groups.
+def _build_partition_predicate(groups: Sequence[Sequence[str]]) -> LinkPredicate:
+    """Return a predicate that is True for two nodes in different groups.
 
     Raises:
-        InvalidSpec: a node is in two groups.
+        InvalidSpec: A node is in two groups.
     """
-    placed: dict[str, int] = {}
+    group_numbers: dict[str, int] = {}
     for number, group in enumerate(groups):
         for name in group:
-            if placed.setdefault(name, number) != number:
+            if group_numbers.setdefault(name, number) != number:
                 raise InvalidSpec(f"{name} can't be in two groups of a partition")
 
     def separates(source: str, target: str) -> bool:
-        mine, other = placed.get(source), placed.get(target)
-        return mine is not None and other is not None and mine != other
+        source_group, target_group = group_numbers.get(source), group_numbers.get(target)
+        return (
+            source_group is not None and target_group is not None and source_group != target_group
+        )
 
     return separates
 
 
-def either_probability(one: int, other: int) -> int:
+def union_probability(first: int, second: int) -> int:
     """Return the probability of at least one of two independent events, in parts per million."""
-    return MILLION - (MILLION - one) * (MILLION - other) // MILLION
+    return MILLION - (MILLION - first) * (MILLION - second) // MILLION
 
 
 @lru_cache(maxsize=256)
-def combined(one: LinkFault, other: LinkFault) -> LinkFault:
-    """Return the effect of two faults on one link."""
-    limits = [limit for limit in (one.bandwidth, other.bandwidth) if limit]
-    sizes = [size for size in (one.mtu, other.mtu) if size]
+def merge_link_faults(first: LinkFault, second: LinkFault) -> LinkFault:
+    """Merge two faults on the same link into one fault that has their combined effect."""
+    limits = [limit for limit in (first.bandwidth, second.bandwidth) if limit]
+    sizes = [size for size in (first.mtu, second.mtu) if size]
     return LinkFault(
-        latency=one.latency + other.latency,
-        jitter=one.jitter + other.jitter,
-        loss=either_probability(one.loss, other.loss),
-        duplicate=either_probability(one.duplicate, other.duplicate),
-        reorder=either_probability(one.reorder, other.reorder),
+        latency=first.latency + second.latency,
+        jitter=first.jitter + second.jitter,
+        loss=union_probability(first.loss, second.loss),
+        duplicate=union_probability(first.duplicate, second.duplicate),
+        reorder=union_probability(first.reorder, second.reorder),
         bandwidth=min(limits, default=0),
-        burst=max(one.burst, other.burst),
-        hold=one.hold or other.hold,
+        burst=max(first.burst, second.burst),
+        hold=first.hold or second.hold,
         mtu=min(sizes, default=0),
-        drop=tuple(sorted({*one.drop, *other.drop})),
+        drop=tuple(sorted({*first.drop, *second.drop})),
     )

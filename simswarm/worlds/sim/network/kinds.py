@@ -1,6 +1,6 @@
-"""Message kinds by name, for links that drop some kinds.
+"""Maps message type names to wire tags, for link faults that drop selected message types.
 
-Not here: the messages themselves (`wire/`).
+The messages are defined in `wire/`.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ KINDS: tuple[str, ...] = tuple(_CLASSES)
 """The names of all kinds: AppendEntries, LeaderHeartbeat, Assignments, …"""
 
 
-def kind_tags(names: Iterable[str]) -> bytes:
-    """Return the tags that frames of these kinds carry, one byte each.
+def get_message_tags(names: Iterable[str]) -> bytes:
+    """Return the one-byte wire tags of the message types with the given names.
 
     Raises:
         InvalidSpec: there is no such kind.
     """
-    found = []
+    classes = []
     for name in names:
         kind = _CLASSES.get(name)
         if kind is None:
             raise InvalidSpec(f"unknown kind of message '{name}'")
-        found.append(kind)
-    return tags(*found)
+        classes.append(kind)
+    return tags(*classes)

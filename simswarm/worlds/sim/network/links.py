@@ -1,4 +1,4 @@
-"""One direction between two nodes: the combined effect of its profile and its faults.
+"""A one-way network link between two nodes, combining the network profile with injected faults.
 
 Links are created when first used (a thousand nodes have a million). Each link has its own random
 stream, `network/<source>><target>`: traffic on one link never changes the draws of another. Gossip
@@ -16,7 +16,7 @@ Invariants:
 
 Source: E. N. Gilbert, Capacity of a burst-noise channel (1960).
 
-Not here: order and retransmission (`streams.py`), the faults in force (`faults.py`).
+Ordering and retransmission are implemented in `streams.py`; `faults.py` tracks the active faults.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ from typing import Protocol
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.wire.codec import tag_of
+from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.distributions import (
     MILLION,
     U32,
     Draws,
     Fixed,
     Sampler,
+    build_uniform_distribution,
     sampler,
-    span_around,
 )
-from simswarm.worlds.sim.network.faults import Condition, LinkFault, LinkKind, either_probability
-from simswarm.worlds.sim.network.kinds import kind_tags
+from simswarm.worlds.sim.network.faults import Condition, LinkFault, LinkKind, union_probability
+from simswarm.worlds.sim.network.kinds import get_message_tags
 from simswarm.worlds.sim.network.profiles import LinkProfile
 
 LOOPBACK = LinkProfile(Fixed(10 * MICROSECOND))
@@ -49,19 +49,19 @@ valid for up to 45 s (1.5 base_reachable_time), then for delay_first_probe_time 
 ARP_INTERVAL: Duration = SECOND
 """Time between requests for an unknown address. Source: Linux retrans_time."""
 SLOW_LATENCY: Duration = 250 * MILLISECOND
-"""Own value: the median latency from which Raft's messages wait for each other."""
+"""The median latency from which Raft messages are sent one at a time (a modelling choice)."""
 
 
 class Flow(Protocol):
-    """A stream or datagrams on a link."""
+    """A stream or a datagram flow that uses a link."""
 
-    def released(self, frame: bytes) -> None:
-        """Continue to send a frame that the link held back."""
+    def on_frame_released(self, frame: bytes) -> None:
+        """Called when the link releases a frame that it had held back, to resume sending it."""
         ...
 
 
 class Link:
-    """One direction between two nodes."""
+    """A one-way network link between two nodes."""
 
     def __init__(self, source: str, target: str, entropy: Entropy, kind: LinkKind = "raft") -> None:
         self.source = source
@@ -78,10 +78,10 @@ class Link:
         """Datagrams that were sent in an earlier generation don't arrive."""
         self.cut = False
         self._silent_since: Instant | None = None
-        self.arp_answered: Instant = 0
-        """The time at which the source learns the target's address again, after a long cut."""
+        self.arp_resolved_at: Instant = 0
+        """The time at which ARP resolves the target's address again after a long partition."""
         self.plain = True
-        """Messages are only delayed: none is lost, duplicated, reordered or throttled."""
+        """True if messages are only delayed, and never lost, duplicated, reordered or throttled."""
         self.loss = 0
         self.duplicate = 0
         self.reorder = 0
@@ -89,30 +89,30 @@ class Link:
         self.is_slow = False
         """True with a limited bandwidth, or a latency of at least `SLOW_LATENCY`."""
         self.holds = False
-        """Messages wait until this ends."""
+        """True while a `hold` fault buffers all messages."""
         self.selective = False
-        """Some messages never arrive: check them with `drops` and `is_too_large`."""
+        """True if messages are filtered by type or size; see `drops` and `is_too_large`."""
         self._held: deque[tuple[Flow, bytes]] = deque()
         self.mtu = 0
         """The size of the largest packet that passes; 0: no limit."""
         self._kinds = b""
         self._burst = 0
-        self._enter = 0
-        self._bad = False
+        self._burst_start_probability = 0
+        self._is_in_burst = False
 
     def configure(self, profile: LinkProfile, condition: Condition) -> None:
-        """Apply a profile and the faults in force from now on."""
+        """Apply a profile and the combined active faults to the link."""
         self.cut, fault = condition.cut, condition.fault
         if (profile, fault) == self._settings:
             return  # every fault configures all links, and most stay as they are
         self._settings = profile, fault
         self._base = sampler(profile.latency)
-        added = sampler(span_around(fault.latency, fault.jitter))
+        added = sampler(build_uniform_distribution(fault.latency, fault.jitter))
         self._added = None if added.constant and added.minimum == 0 else added
         self._constant = self._base.minimum if self._base.constant and not self._added else -1
-        self.loss = either_probability(profile.loss, fault.loss)
-        self.duplicate = either_probability(profile.duplicate, fault.duplicate)
-        self.reorder = either_probability(profile.reorder, fault.reorder)
+        self.loss = union_probability(profile.loss, fault.loss)
+        self.duplicate = union_probability(profile.duplicate, fault.duplicate)
+        self.reorder = union_probability(profile.reorder, fault.reorder)
         limits = [limit for limit in (profile.bandwidth, fault.bandwidth) if limit]
         self.bandwidth = min(limits, default=0)
         median = self._base.at(U32 // 2) + fault.latency
@@ -121,10 +121,12 @@ class Link:
         self.selective = bool(fault.mtu or fault.drop)
         self.mtu = fault.mtu
         if self.selective:
-            self._kinds = kind_tags(fault.drop)
+            self._kinds = get_message_tags(fault.drop)
         self._burst = fault.burst if self.loss < MILLION else 0
         if self._burst:
-            self._enter = min(MILLION, self.loss * MILLION // (MILLION - self.loss) // self._burst)
+            self._burst_start_probability = min(
+                MILLION, self.loss * MILLION // (MILLION - self.loss) // self._burst
+            )
         self.plain = not (
             self.loss
             or self.duplicate
@@ -136,10 +138,10 @@ class Link:
         if self._held and not self.holds:
             held, self._held = self._held, deque()
             for flow, frame in held:
-                flow.released(frame)
+                flow.on_frame_released(frame)
 
     def set_silent(self, now: Instant, *, is_silent: bool) -> None:
-        """Follow whether the target is on the source's LAN, and not even ARP reaches it."""
+        """Track whether the target is unreachable even by ARP, to model ARP cache expiry."""
         since = self._silent_since
         if is_silent and since is None:
             self._silent_since = now
@@ -148,7 +150,7 @@ class Link:
             entropy = self._entropy.fork(f"arp/{self.source}>{self.target}/{since}")
             expired = since + entropy.integer(*ARP_EXPIRY)
             if expired <= now:
-                self.arp_answered = now + ARP_INTERVAL - (now - expired) % ARP_INTERVAL
+                self.arp_resolved_at = now + ARP_INTERVAL - (now - expired) % ARP_INTERVAL
 
     @property
     def draws(self) -> Draws:
@@ -166,42 +168,43 @@ class Link:
         delay = draws.duration(self._base)
         return delay if self._added is None else delay + draws.duration(self._added)
 
-    def loses(self) -> bool:
-        """True if the next message is lost."""
+    def draw_packet_loss(self) -> bool:
+        """Randomly decide whether the next message is lost, and return True if it is."""
         if not self._burst:
-            return self.draws.happens(self.loss)
-        if self._bad:
-            self._bad = not self.draws.happens(MILLION // self._burst)
+            return self.draws.draw_bool(self.loss)
+        if self._is_in_burst:
+            self._is_in_burst = not self.draws.draw_bool(MILLION // self._burst)
         else:
-            self._bad = self.draws.happens(self._enter)
-        return self._bad
+            self._is_in_burst = self.draws.draw_bool(self._burst_start_probability)
+        return self._is_in_burst
 
     def hold(self, flow: Flow, frame: bytes) -> None:
-        """Keep a frame until the link no longer holds messages."""
+        """Buffer a frame until the fault that holds back the link's messages has ended."""
         self._held.append((flow, frame))
 
-    def drops(self, frame: bytes) -> bool:
+    def should_drop(self, frame: bytes) -> bool:
         """True if the link drops this kind of message."""
-        return tag_of(frame) in self._kinds
+        return peek_tag(frame) in self._kinds
 
     def is_too_large(self, frame: bytes) -> bool:
         """True if a frame is too large for this link."""
         return 0 < self.mtu < len(frame)
 
-    def out_of_order(self) -> Duration:
+    def draw_reorder_delay(self) -> Duration:
         """Return the extra delay of the next message if it is reordered, usually 0."""
-        if self.reorder and self.draws.happens(self.reorder):
+        if self.reorder and self.draws.draw_bool(self.reorder):
             return self.delay() + self.delay()
         return 0
 
-    def time_to_send(self, size: int) -> Duration:
-        """Return how long `size` bytes take to leave."""
+    def compute_transmission_time(self, size: int) -> Duration:
+        """Return the time to transmit `size` bytes at the link's bandwidth."""
         return size * SECOND // self.bandwidth if self.bandwidth else 0
 
-    def leaves(self, size: int, now: Instant, free: Instant) -> Instant:
-        """Return when the last byte of a message has left; the sender's queue is empty by
-        `free`.
+    def compute_departure_time(self, size: int, now: Instant, idle_at: Instant) -> Instant:
+        """Return the time at which a message of `size` bytes has been fully transmitted.
+
+        Transmission can't begin before `idle_at`, when the sender finishes its previous message.
         """
         if not self.bandwidth:
             return now
-        return max(now, free) + self.time_to_send(size)
+        return max(now, idle_at) + self.compute_transmission_time(size)

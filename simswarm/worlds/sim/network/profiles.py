@@ -7,7 +7,7 @@
 
 Profiles are derived from one another. Latencies are one-way.
 
-Source: beside each number, and in `docs/model-card.md`. Not here: injected faults (`faults.py`).
+The sources are cited with each profile and in `docs/model-card.md`. For faults, see `faults.py`.
 """
 
 from __future__ import annotations
@@ -25,13 +25,15 @@ class LinkProfile(Value, frozen=True):
     latency: Distribution
     loss: int = 0
     duplicate: int = 0
-    """Only for datagrams: a stream discards duplicates."""
+    """The probability that a datagram is duplicated. Streams are unaffected."""
     reorder: int = 0
-    """Delayed by two additional latencies; a stream waits for the earlier message."""
+    """The probability that a message is delayed by two additional latencies. On a stream, later
+    messages wait for the delayed one.
+    """
     bandwidth: int = 0
     """Bytes per second for each stream; 0: no limit."""
     routed: bool = False
-    """The two nodes are not on one LAN, so they don't ask for each other's address (ARP)."""
+    """True if the two nodes are on different LANs, so that they don't use ARP for each other."""
 
 
 class Profile(Value, frozen=True):
@@ -42,7 +44,9 @@ class Profile(Value, frozen=True):
     fsync: Distribution
     """Time until a write is durable."""
     between_zones: LinkProfile | None = None
-    """For links between zones; None: the same as within a zone."""
+    """The profile of links between different zones, or None to use the same profile as within a
+    zone.
+    """
 
 
 def perfect() -> Profile:
@@ -84,7 +88,7 @@ def wan() -> Profile:
 
 
 def flaky() -> Profile:
-    """Return the profile of a bad network. It isn't measured, but protocols must be correct on it.
+    """Return the profile of an unreliable network. Its values are assumed, not measured.
 
     Source: loss, duplication and reordering within the ranges of TigerBeetle's simulator (0–30 %,
     0–50 %); fsync stalls as in etcd's guides for shared disks (50–100 ms).

@@ -1,4 +1,4 @@
-"""A manager's transport of Raft messages over slow links: one at a time, each with a timeout.
+"""Models how a manager sends Raft messages over slow links: sequentially, with timeouts.
 
     send ──> queue of the peer ──> call: bytes leave, response returns ──> next message
                                      └── longer than 2 s ──> SendTimedOut ──> next message
@@ -15,7 +15,7 @@ Invariants:
 
 Source: swarmkit manager/state/raft/transport/peer.go (send, run, sendProcessMessage).
 Simplified: on other links messages don't wait for each other. An abandoned message leaves nothing
-in the socket's buffer. Not here: cuts, losses and resets (`streams.py`).
+in the socket's buffer. Cuts, losses and resets are implemented in `streams.py`.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Channel, Input, Send
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
-from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.raft import RaftMessage
-from simswarm.swarm.wire.codec import tag_of, tags
+from simswarm.swarm.wire.codec import peek_tag, tags
 from simswarm.swarm.wire.consensus import SnapshotChunk
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.network import Network
@@ -40,17 +40,17 @@ _RAFT = tags(*get_args(RaftMessage), SnapshotChunk)
 
 
 class Sender(Protocol):
-    """The machine whose node sends."""
+    """The host whose node sends the Raft messages."""
 
     config: NodeConfig
     port: Port
 
-    def give(self, given: Input) -> None:
-        """Give the node an input."""
+    def deliver_input(self, input: Input) -> None:
+        """Deliver an input to the node."""
 
 
 @dataclass(slots=True, eq=False)
-class _Message:
+class _OutgoingRaftMessage:
     """One Raft message: a single frame, or all pieces of a snapshot."""
 
     channel: Channel
@@ -59,62 +59,62 @@ class _Message:
 
 
 @dataclass(slots=True, eq=False)
-class _Queue:
+class _PeerSendQueue:
     """The messages that one process has yet to send to a peer."""
 
     peer: str
     incarnation: int
-    waiting: deque[_Message] = field(default_factory=deque)
+    waiting: deque[_OutgoingRaftMessage] = field(default_factory=deque)
     failure: SendTimedOut | None = None
-    """The result of the call under way; None if it will succeed."""
+    """The failure to report for the call in progress, or None if it will succeed."""
 
 
 class RaftTransport:
-    """The queues of one node, for the peers to which it has a slow link."""
+    """A node's outgoing Raft message queues, one for each peer behind a slow link."""
 
     def __init__(self, env: SimEnvironment, network: Network, sender: Sender) -> None:
         self._env = env
         self._network = network
         self._sender = sender
-        self._queues: dict[str, _Queue] = {}
-        """By peer, while a call is under way."""
+        self._queues: dict[str, _PeerSendQueue] = {}
+        """The queue of each peer to which a call is in progress."""
 
     def take(self, stream: Stream, frame: bytes) -> bool:
-        """Queue a frame; False if it isn't Raft's, or can be sent at once."""
-        if tag_of(frame) not in _RAFT:
+        """Queue a Raft frame for a slow link; return False if the caller must send it directly."""
+        if peek_tag(frame) not in _RAFT:
             return False
         peer, incarnation = stream.target.name, stream.source.incarnation
         queue = self._queues.get(peer)
         if queue is None or queue.incarnation != incarnation:
             if not (stream.link.is_slow or stream.back.is_slow):
                 return False
-            queue = self._queues[peer] = _Queue(peer, incarnation)
-            self._env.call_in(0, self._continue, queue)
+            queue = self._queues[peer] = _PeerSendQueue(peer, incarnation)
+            self._env.call_in(0, self._send_next_queued_message, queue)
         channel, now = stream.channel, self._env.now
         last = queue.waiting[-1] if queue.waiting else None
         if last is not None and channel is last.channel is Channel.BULK and last.sent_at == now:
             last.frames.append(frame)
         elif len(queue.waiting) < STREAM_QUEUE_LIMIT:
-            queue.waiting.append(_Message(channel, now, [frame]))
+            queue.waiting.append(_OutgoingRaftMessage(channel, now, [frame]))
         else:
             stream.discard(frame, "queue full")
         return True
 
-    def _continue(self, queue: _Queue) -> None:
-        """End the call under way, if any, and begin the next one."""
+    def _send_next_queued_message(self, queue: _PeerSendQueue) -> None:
+        """Complete the Raft RPC in progress, if any, and send the next queued message."""
         port, failure, queue.failure = self._sender.port, queue.failure, None
         if failure is not None and port.incarnation == queue.incarnation:
-            self._sender.give(failure)
+            self._sender.deliver_input(failure)
         if queue.waiting and port.incarnation == queue.incarnation:
-            self._call(queue, queue.waiting.popleft())
+            self._start_rpc(queue, queue.waiting.popleft())
         elif self._queues.get(queue.peer) is queue:
             del self._queues[queue.peer]
 
-    def _call(self, queue: _Queue, message: _Message) -> None:
+    def _start_rpc(self, queue: _PeerSendQueue, message: _OutgoingRaftMessage) -> None:
         stream = self._network.stream(self._sender.port, queue.peer, message.channel)
-        times = [stream.link.time_to_send(len(frame)) for frame in message.frames]
+        times = [stream.link.compute_transmission_time(len(frame)) for frame in message.frames]
         round_trip = stream.link.delay() + stream.back.delay()
-        rules = rules_of(self._sender.config.description.engine_version)
+        rules = get_version_rules(self._sender.config.description.engine_version)
         timed = times if rules.timeout_for_each_piece else [sum(times)]
         is_lost = max(timed) > SEND_TIMEOUT
         for frame in message.frames:
@@ -127,4 +127,4 @@ class RaftTransport:
         if needed > allowed:
             is_snapshot = message.channel is Channel.BULK
             queue.failure = SendTimedOut(queue.peer, is_snapshot, round_trip > SEND_TIMEOUT)
-        self._env.call_in(min(needed, allowed), self._continue, queue)
+        self._env.call_in(min(needed, allowed), self._send_next_queued_message, queue)

@@ -7,35 +7,35 @@ A stream is FIFO per (source, target, channel). Frames that a lossy link loses a
 the retransmission timeout (RTO), which doubles each time; later frames wait behind them. On a cut
 link, or towards a host without power, frames are held. If the path opens again, they leave at TCP's
 next retransmission; if the oldest frame waits longer than the channel's timeout, the stream breaks.
-Streams of the channel CALLS don't break: gRPC gives up a call at its deadline and leaves the
+Streams of the channel CALLS don't break: gRPC abandons a call at its deadline and leaves the
 connection to TCP, which keeps it for a quarter of an hour. A frame that is too large for its link
-(a path that swallows large packets) blocks its stream in the same way. A link with `hold` is
-different: nobody notices anything, and everything arrives late.
+(an MTU black hole) blocks its stream in the same way. A link with `hold` is different: neither end
+sees an error, and all frames arrive late.
 
 A connection that isn't open yet has other timers. Its SYN is repeated after 1, 2, 3, 4, 5, 7 … s,
 until the channel's timeout. During a long cut on one LAN the kernel also forgets the target's
-address. It then asks for it each second (ARP), and the SYN leaves with the answer.
+address. It then asks for it each second (ARP), and sends the SYN after the reply.
 
-A host answers with a reset if the process that the stream was opened to no longer runs. The first
+A host responds with a reset if the process that the stream was opened to no longer runs. The first
 frame of a channel uses the existing connection between the two nodes, so it is reset, too, if the
 other node has rebooted since.
 
-Sessions and calls are answered on the connection on which they arrived. So the first frame from a
-new process closes the CONTROL and HEARTBEAT streams to its predecessor, and an answer never waits
+Responses for sessions and calls use the connection of the request. So the first frame from a
+new process closes the CONTROL and HEARTBEAT streams to its predecessor, and a response never waits
 behind frames for that one. Raft's messages use the sender's own connection, which is reset.
 
 Invariants:
     I1. Frames of one stream arrive in the order sent, each at most once, none after it broke.
-    I2. At most `STREAM_QUEUE_LIMIT` frames of a stream are under way or unread; one more breaks it.
-    I3. A sender is told exactly once that a stream broke, and never within `send`.
-    I4. Datagrams may be lost, duplicated and reordered, and the sender isn't told.
+    I2. At most `STREAM_QUEUE_LIMIT` frames of a stream are in flight or unread; one more breaks it.
+    I3. A sender is notified exactly once that a stream broke, and never within `send`.
+    I4. Datagrams may be lost, duplicated and reordered, and the sender isn't notified.
 
 Source: RTO: RFC 6298 and Linux (TCP_RTO_MIN 200 ms, doubled up to 120 s). Timeouts: swarmkit's
 deadlines for the calls that each channel carries, because it never waits for TCP's own.
-Simplified: on an open path, opening a connection takes no time. Without an answer to ARP an attempt
+Simplified: on an open path, opening a connection takes no time. Without an ARP reply, an attempt
 lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are not modelled, so a
 one-way cut doesn't affect the other direction (see `docs/model-card.md`).
-Not here: which links are cut (`faults.py`), the opening of streams (`network.py`).
+Link faults are tracked in `faults.py`, and streams are opened in `network.py`.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ from simswarm.worlds.sim.network.links import Link
 RTO: Duration = 200 * MILLISECOND
 """Initial retransmission timeout. Source: Linux TCP_RTO_MIN."""
 RTO_MAX: Duration = 120 * SECOND
-"""Source: Linux TCP_RTO_MAX."""
+"""The maximum retransmission timeout. Source: Linux TCP_RTO_MAX."""
 SYN_TIMEOUT: Duration = SECOND
 """Time after which an unanswered SYN is sent again. Source: Linux TCP_TIMEOUT_INIT."""
 SYN_LINEAR_TIMEOUTS = 5
@@ -96,16 +96,16 @@ class Receiver(Protocol):
     """The receiving node at the end of a stream."""
 
     def deliver(self, flow: Stream | Datagrams, frame: bytes) -> None:
-        """Take a frame that has arrived. Call `flow.consumed()` once it is read."""
+        """Take a frame that has arrived. Call `flow.on_frame_consumed()` once it is read."""
         ...
 
-    def lost(self, target: str, channel: Channel) -> None:
+    def on_stream_lost(self, target: str, channel: Channel) -> None:
         """Called when a stream to or from a peer broke."""
         ...
 
 
 Tap = Callable[[str, "Stream | Datagrams", bytes, str], None]
-"""Records the kind of a trace record, where it happened, the frame, and why it was dropped."""
+"""A tracing callback. It receives the record kind, the flow, the frame and the drop reason."""
 
 
 class Port:
@@ -123,58 +123,60 @@ class Port:
         self.incarnation = 0
         """Changes with every boot and crash."""
         self.running = False
-        """A process runs; it may be paused, but its kernel still receives."""
+        """True if the node's process exists. Even if it is paused, the kernel receives packets."""
         self.powered = False
-        """The host has power, so its kernel answers even if no process runs."""
+        """True if the host has power, so that its kernel responds even if no process runs."""
         self.queue_for_peer: Callable[[Stream, bytes], bool] | None = None
-        """Takes the frames that must wait on a slow link (`raft_transport.py`)."""
+        """Hook that queues Raft frames on slow links, and returns True if it did so."""
         self.outgoing: list[dict[str, Stream | Datagrams]] = [{} for _ in Channel]
-        """By channel and target."""
+        """The outgoing flows, by channel and target."""
         self.incoming: dict[tuple[str, int], Stream] = {}
-        """By source and channel."""
+        """The incoming streams, by source and channel."""
         self.reported_gone: dict[tuple[str, int], int] = {}
         """By peer and channel: the incarnation that a reset has reported as gone."""
         self.connected: dict[tuple[str, int], int] = {}
-        """The incarnation at the other end of each connection, by target and `_connection`. Streams
-        that open later use the same connection.
+        """The incarnation at the other end of each connection, by target and connection kind.
+        Streams that open later use the same connection.
         """
 
-    def connected_to(self, target: Port, channel: Channel) -> int:
+    def get_peer_incarnation(self, target: Port, channel: Channel) -> int:
         """Return the incarnation at the other end of a channel's connection.
 
-        Opens the connection if there is none and a process answers.
+        Opens the connection if there is none and the target is running.
         """
-        key = target.name, _connection(channel)
+        key = target.name, _get_connection_kind(channel)
         if key not in self.connected and target.running:
             self.connected[key] = target.incarnation
         return self.connected.get(key, _UNOPENED)
 
-    def disconnected(self, target: Port, channel: Channel) -> None:
-        """Forget the connection of a channel to an earlier process of `target`."""
-        key = target.name, _connection(channel)
+    def forget_stale_connection(self, target: Port, channel: Channel) -> None:
+        """Forget a channel's connection if `target` has restarted since it was opened."""
+        key = target.name, _get_connection_kind(channel)
         if self.connected.get(key) != target.incarnation:
             self.connected.pop(key, None)
 
 
-def _connection(channel: Channel) -> int:
-    """Return which of the connections between two nodes a channel uses."""
-    return 1 if channel in _SESSION else 2 if channel in _GOSSIP else 0
+def _get_connection_kind(channel: Channel) -> int:
+    """Return the connection that carries a channel: 0 (Raft), 1 (agent session) or 2 (gossip)."""
+    if channel in _SESSION:
+        return 1
+    return 2 if channel in _GOSSIP else 0
 
 
-def retransmission(lost: Instant, now: Instant) -> Instant:
-    """Return when TCP next sends a frame again that was first lost at `lost`."""
-    at, timeout = lost, RTO
+def next_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
+    """Return the next TCP retransmission time of a frame that was first lost at `lost_at`."""
+    at, timeout = lost_at, RTO
     while at <= now:
         at += timeout
         timeout = min(2 * timeout, RTO_MAX)
     return at
 
 
-def syn_retransmission(lost: Instant, now: Instant) -> Instant:
-    """Return when TCP next repeats a SYN that was first lost at `lost`."""
-    at, timeout = lost, SYN_TIMEOUT
+def next_syn_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
+    """Return the next retransmission time of a SYN that was first lost at `lost_at`."""
+    at, timeout = lost_at, SYN_TIMEOUT
     while at <= now:
-        if at - lost >= SYN_LINEAR_TIMEOUTS * SYN_TIMEOUT:
+        if at - lost_at >= SYN_LINEAR_TIMEOUTS * SYN_TIMEOUT:
             timeout = min(2 * timeout, RTO_MAX)
         at += timeout
     return at
@@ -188,14 +190,14 @@ class Stream:
     ) -> None:
         self._env = env
         self._tap = tap
-        self._arrive = self._on_arrival
+        self._arrive = self._on_frame_arrival
         self.source = source
         self.target = target
         self.channel = channel
         self.verified_peer = NOT_VERIFIED
         """The sender's identity, as last verified by the receiver."""
         self.link: Link
-        """From source to target."""
+        """The link from source to target."""
         self.back: Link
         """The reverse direction, for resets."""
         self.broken = False
@@ -205,37 +207,37 @@ class Stream:
         """Arrival time of the last frame on the wire."""
         self.resent_at: Instant = 0
         """The time at which held frames are, or last were, sent again."""
-        self.incarnation = source.connected_to(target, channel)
-        """The process at the other end; frames for another one are answered with a reset."""
+        self.incarnation = source.get_peer_incarnation(target, channel)
+        """The incarnation of the target process. Any other process responds with a reset."""
         self._source_incarnation = source.incarnation
-        self._heard = False
-        """A frame has arrived on this stream."""
-        self._free: Instant = 0
+        self._has_delivered = False
+        """True once a frame has arrived on this stream."""
+        self._idle_at: Instant = 0
         self._timeout = STREAM_TIMEOUT[channel]
         self._held: deque[bytes] = deque()
         self._held_since: Instant = 0
-        self._returned = 0
+        self._requeued_count = 0
 
     def send(self, frame: bytes) -> None:
-        """Send a frame behind all others."""
+        """Send a frame, preserving its order after all frames sent earlier."""
         self.queued += 1
         if self._tap is not None:
             self._tap("net.sent", self, frame, "")
         if self.queued > STREAM_QUEUE_LIMIT:
-            self._overflow(frame)
+            self._close_on_queue_overflow(frame)
             return
         if self._held or self.link.cut:
-            self._hold(frame)
+            self._hold_frame(frame)
         else:
-            self._transmit(frame)
+            self._transmit_frame(frame)
 
-    def discard(self, frame: bytes, why: str) -> None:
-        """Record a frame that its sender gives up instead of sending it."""
+    def discard(self, frame: bytes, reason: str) -> None:
+        """Trace a frame as sent and dropped, because its sender has abandoned it."""
         if self._tap is not None:
             self._tap("net.sent", self, frame, "")
-        self._drop(frame, why)
+        self._trace_dropped_frame(frame, reason)
 
-    def _transmit(self, frame: bytes) -> None:
+    def _transmit_frame(self, frame: bytes) -> None:
         env, link = self._env, self.link
         now = env.now
         if link.plain:
@@ -243,49 +245,51 @@ class Stream:
         elif link.holds:
             link.hold(self, frame)
             return
-        elif link.selective and self._is_refused(frame):
+        elif link.selective and self._drop_or_hold_if_filtered(frame):
             return
-        elif self.channel in _GOSSIP and link.time_to_send(len(frame)) > self._timeout:
-            self._drop(frame, "too late")  # The receiver's deadline ends the exchange.
-            self.consumed()
+        elif self.channel in _GOSSIP and link.compute_transmission_time(len(frame)) > self._timeout:
+            self._trace_dropped_frame(
+                frame, "too late"
+            )  # The receiver's deadline ends the exchange.
+            self.on_frame_consumed()
             return
         else:
-            delay = self._delay()
+            delay = self._draw_transit_time()
             if delay > self._timeout:
-                self._hold(frame)
+                self._hold_frame(frame)
                 return
-            self._free = link.leaves(len(frame), now, self._free)
-            at = self._free + delay
+            self._idle_at = link.compute_departure_time(len(frame), now, self._idle_at)
+            at = self._idle_at + delay
         self.tail = max(at, self.tail)
         env.call_at(self.tail, self._arrive, frame)
 
-    def _delay(self) -> Duration:
+    def _draw_transit_time(self) -> Duration:
         """Return how long a frame takes on a link with losses or reordering."""
         link = self.link
         latency = link.delay()
-        delay = latency + link.out_of_order()
+        delay = latency + link.draw_reorder_delay()
         timeout = RTO + 2 * latency
-        while link.loss and delay <= self._timeout and link.loses():
+        while link.loss and delay <= self._timeout and link.draw_packet_loss():
             delay += timeout
             timeout = min(2 * timeout, RTO_MAX)
         return delay
 
-    def _on_arrival(self, frame: bytes) -> None:
+    def _on_frame_arrival(self, frame: bytes) -> None:
         if self.broken:
-            self._drop(frame, "stream broke")
+            self._trace_dropped_frame(frame, "stream broke")
         elif self.link.cut or self.target.incarnation != self.incarnation:
-            self._on_undeliverable(frame)
-        elif not self._heard:
-            self._heard = True
+            self._on_undeliverable_frame(frame)
+        elif not self._has_delivered:
+            self._has_delivered = True
             self._close_outdated_streams()
-            self._on_arrival(frame)  # The target may have stopped by itself in the meantime.
+            self._on_frame_arrival(frame)  # The target may have stopped by itself in the meantime.
         else:
             if self._tap is not None:
                 self._tap("net.delivered", self, frame, "")
             self.target.receiver.deliver(self, frame)
 
     def _close_outdated_streams(self) -> None:
-        """Close the streams in the other direction that lead to an earlier process of the source.
+        """Close the reverse streams that were opened before the source node last restarted.
 
         Frames that were waiting for the source to boot are sent at once.
         """
@@ -293,14 +297,14 @@ class Stream:
         if source.incarnation != self._source_incarnation:
             return  # The source has crashed since.
         if self.channel is Channel.GOSSIP_STREAM:
-            # The answer uses the source's connection, so it must not wait behind an earlier SYN.
+            # The response uses the source's connection, so it must not wait behind an earlier SYN.
             back = target.outgoing[self.channel].get(source.name)
             if isinstance(back, Stream) and back.incarnation != source.incarnation:
                 back._on_retransmission(back._held_since)
         if self.channel in _GOSSIP:
             return  # Nothing is known of the source's other connections.
         for channel in _SESSION:
-            target.disconnected(source, channel)
+            target.forget_stale_connection(source, channel)
             flow = target.outgoing[channel].get(source.name)
             if not isinstance(flow, Stream) or flow.incarnation == source.incarnation:
                 continue
@@ -309,138 +313,138 @@ class Stream:
             else:
                 target.reported_gone[source.name, channel] = source.incarnation
                 flow.close()
-                flow._report_lost(None)
+                flow._report_stream_lost(None)
 
-    def _on_undeliverable(self, frame: bytes) -> None:
-        """Handle a frame that finds the link cut, or another process than it was sent to."""
+    def _on_undeliverable_frame(self, frame: bytes) -> None:
+        """Handle a frame that can't be delivered: the link is cut or the target process is gone."""
         target = self.target
         if self.source.incarnation != self._source_incarnation:
-            self._drop(frame, "sender crashed")  # Nobody sends it again.
+            self._trace_dropped_frame(frame, "sender crashed")  # It won't be retransmitted.
         elif self.link.cut:
-            self._take_back(frame)
+            self._requeue_frame(frame)
         elif not target.running and not target.powered:
-            self._take_back(frame)  # There is no answer, so it is sent again and again.
+            self._requeue_frame(frame)  # The host doesn't respond, so TCP keeps retransmitting.
         elif self.incarnation == _RESET:
-            self._drop(frame, "stream reset")
+            self._trace_dropped_frame(frame, "stream reset")
         elif target.running and self.channel is Channel.GOSSIP_STREAM:
             self.incarnation = target.incarnation  # Gossip opens a connection for each exchange.
-            self._on_arrival(frame)
+            self._on_frame_arrival(frame)
         elif target.running and self.incarnation == _UNOPENED:
-            self.incarnation = self.source.connected_to(target, self.channel)
-            self._on_arrival(frame)
+            self.incarnation = self.source.get_peer_incarnation(target, self.channel)
+            self._on_frame_arrival(frame)
         elif self.back.cut:
-            self._take_back(frame)
+            self._requeue_frame(frame)
         else:
-            self._drop(frame, "refused")
+            self._trace_dropped_frame(frame, "refused")
             self.incarnation = _RESET
             self._env.call_in(self.back.delay(), self._on_reset, None)
 
     def _on_reset(self, _: None) -> None:
         if not self.broken:
             self.source.reported_gone[self.target.name, self.channel] = self.target.incarnation
-            self.source.disconnected(self.target, self.channel)
+            self.source.forget_stale_connection(self.target, self.channel)
             self.close()
-            self._report_lost(None)
+            self._report_stream_lost(None)
 
-    def _is_refused(self, frame: bytes) -> bool:
-        """Drop a frame of a filtered kind, or hold one that is too large; False if neither."""
-        if self.link.drops(frame):
-            self._drop(frame, "filtered")
-            self.consumed()
+    def _drop_or_hold_if_filtered(self, frame: bytes) -> bool:
+        """Apply the link's message filter and MTU; return True if the frame is dropped or held."""
+        if self.link.should_drop(frame):
+            self._trace_dropped_frame(frame, "filtered")
+            self.on_frame_consumed()
             return True
         if self.link.is_too_large(frame):
-            self._hold(frame)
+            self._hold_frame(frame)
             return True
         return False
 
     def reset(self, *, half_open: bool) -> bool:
-        """Break the connection; returns whether there was one.
+        """Reset the connection. Return False if there was none.
 
-        Frames under way are lost, and the source notices it at once. With `half_open` only the
-        target loses the connection, and answers the next frame with a reset. A stream that isn't
-        open yet can break, but can't be half open.
+        Frames in flight are lost, and the source notices immediately. With `half_open`, only the
+        target loses the connection, and responds to the next frame with a reset. A stream that
+        isn't open yet can be reset, but can't become half-open.
         """
         if self.broken or (half_open and self.incarnation < 0):
             return False
         if half_open:
             self.incarnation = _FORGOTTEN
             return True
-        self.source.disconnected(self.target, self.channel)
+        self.source.forget_stale_connection(self.target, self.channel)
         self.close()
-        self._env.call_in(0, self._report_lost, None)
+        self._env.call_in(0, self._report_stream_lost, None)
         return True
 
-    def released(self, frame: bytes) -> None:
-        """Send a frame that the link had held back, before those that were sent after it."""
+    def on_frame_released(self, frame: bytes) -> None:
+        """Resume sending a frame that the link had held back, ahead of all later frames."""
         if self.broken:
-            self._drop(frame, "stream broke")
+            self._trace_dropped_frame(frame, "stream broke")
         elif self.source.incarnation != self._source_incarnation:
-            self._drop(frame, "sender crashed")
+            self._trace_dropped_frame(frame, "sender crashed")
         elif self.link.cut:
-            self._take_back(frame)
+            self._requeue_frame(frame)
         else:
-            self._transmit(frame)
+            self._transmit_frame(frame)
 
     # ── held frames ──────────────────────────────────────────────────────────────────────────
 
-    def _hold(self, frame: bytes) -> None:
-        """Hold a frame until the path opens."""
-        self._begin_holding(frame)
+    def _hold_frame(self, frame: bytes) -> None:
+        """Buffer a frame until the target becomes reachable again."""
+        self._start_hold_timeouts(frame)
         self._held.append(frame)
 
-    def _take_back(self, frame: bytes) -> None:
-        """Hold a frame that was on the wire, before those that were sent after it."""
-        self._begin_holding(frame)
-        self._held.insert(self._returned, frame)
-        self._returned += 1
+    def _requeue_frame(self, frame: bytes) -> None:
+        """Requeue an undelivered frame for retransmission, ahead of frames that were sent later."""
+        self._start_hold_timeouts(frame)
+        self._held.insert(self._requeued_count, frame)
+        self._requeued_count += 1
 
-    def _begin_holding(self, frame: bytes) -> None:
+    def _start_hold_timeouts(self, frame: bytes) -> None:
         if self.channel is Channel.CALLS:
-            self._env.call_in(self._timeout, self._on_expiry, frame)
+            self._env.call_in(self._timeout, self._on_held_frame_expired, frame)
         if self._held:
             return
         self._held_since = self._env.now
-        self._returned = 0
+        self._requeued_count = 0
         if self.channel is not Channel.CALLS:
             self._env.call_in(self._timeout, self._on_timeout, self._held_since)
 
-    def _on_expiry(self, frame: bytes) -> None:
+    def _on_held_frame_expired(self, frame: bytes) -> None:
         if frame in self._held:
             self._held.remove(frame)
-            self._returned = max(0, self._returned - 1)
-            self._drop(frame, "too late")
-            self.consumed()
+            self._requeued_count = max(0, self._requeued_count - 1)
+            self._trace_dropped_frame(frame, "too late")
+            self.on_frame_consumed()
 
     def _on_timeout(self, since: Instant) -> None:
         if self._held and self._held_since == since and not self.broken:
             if self.channel in _SESSION:
-                self.source.disconnected(self.target, self.channel)
+                self.source.forget_stale_connection(self.target, self.channel)
             self.close()
-            self._report_lost(None)
+            self._report_stream_lost(None)
 
     def release(self) -> None:
-        """Send the held frames at TCP's next retransmission, if the path is open now."""
+        """Schedule buffered frames for the next TCP retransmission, if the target is reachable."""
         if not self._held or self.link.cut or not (self.target.running or self.target.powered):
             return
         now = self._env.now
-        if not self._is_opening():
-            at = retransmission(self._held_since, now)
-        elif self.link.arp_answered > now:
-            at = self.link.arp_answered
+        if not self._is_connecting():
+            at = next_retransmission_time(self._held_since, now)
+        elif self.link.arp_resolved_at > now:
+            at = self.link.arp_resolved_at
         else:
-            at = syn_retransmission(self._held_since, now)
+            at = next_syn_retransmission_time(self._held_since, now)
         self.resent_at = at
         self._env.call_at(at, self._on_retransmission, self._held_since)
 
-    def _is_opening(self) -> bool:
-        """True if the held frames wait for a new connection.
+    def _is_connecting(self) -> bool:
+        """Return True if the held frames are waiting for a new connection to be established.
 
-        Gossip opens one for each exchange, an agent for each session, and everyone to a node whose
-        process it has lost.
+        Gossip opens a connection for each exchange, and an agent for each session. Any node
+        reconnects after it has lost the connection to a peer's process.
         """
         if self.channel is Channel.GOSSIP_STREAM or self.incarnation == _UNOPENED:
             return True
-        return self.channel is Channel.CONTROL and not self._heard
+        return self.channel is Channel.CONTROL and not self._has_delivered
 
     def _on_retransmission(self, since: Instant) -> None:
         if self.broken or not self._held or self._held_since != since or self.link.cut:
@@ -450,15 +454,15 @@ class Stream:
             if self._held:
                 self._held.append(frame)  # A frame was held again: the later ones stay behind it.
             else:
-                self._transmit(frame)
+                self._transmit_frame(frame)
 
     # ── the end of a stream, and its limit ───────────────────────────────────────────────────
 
     def close(self) -> None:
-        """Break the stream: frames under way are lost, and a later `Send` opens a new stream."""
+        """Close the stream: frames in flight are lost, and a later `Send` opens a new stream."""
         self.broken = True
         for frame in self._held:
-            self._drop(frame, "stream broke")
+            self._trace_dropped_frame(frame, "stream broke")
         self._held.clear()
         name, channel = self.target.name, self.channel
         if self.source.outgoing[channel].get(name) is self:
@@ -467,37 +471,37 @@ class Stream:
             del self.target.incoming[self.source.name, channel]
 
     def abandon(self) -> None:
-        """End the stream after its source crashed: held frames are lost, others may arrive."""
+        """End the stream after its sender crashed. Only frames already in flight may arrive."""
         for frame in self._held:
-            self._drop(frame, "sender crashed")
+            self._trace_dropped_frame(frame, "sender crashed")
         self._held.clear()
         if self.target.incoming.get((self.source.name, self.channel)) is self:
             del self.target.incoming[self.source.name, self.channel]
 
-    def _report_lost(self, _: None) -> None:
+    def _report_stream_lost(self, _: None) -> None:
         source = self.source
         if source.running and source.incarnation == self._source_incarnation:
-            source.receiver.lost(self.target.name, self.channel)
+            source.receiver.on_stream_lost(self.target.name, self.channel)
 
-    def _overflow(self, frame: bytes) -> None:
-        self._drop(frame, "queue full")
+    def _close_on_queue_overflow(self, frame: bytes) -> None:
+        self._trace_dropped_frame(frame, "queue full")
         self.close()
-        self._env.call_in(0, self._report_lost, None)
+        self._env.call_in(0, self._report_stream_lost, None)
         at = max(self.tail, self._env.now + self.link.delay())
-        self._env.call_at(at, self._on_end, self.target.incarnation)
+        self._env.call_at(at, self._on_connection_closed, self.target.incarnation)
 
-    def _on_end(self, incarnation: int) -> None:
-        """Tell the target that the connection was closed."""
+    def _on_connection_closed(self, incarnation: int) -> None:
+        """Notify the target that the connection was closed."""
         if self.target.incarnation == incarnation and self.target.running and not self.link.cut:
-            self.target.receiver.lost(self.source.name, self.channel)
+            self.target.receiver.on_stream_lost(self.source.name, self.channel)
 
-    def consumed(self) -> None:
-        """Note that a frame has left the queue: it was read or dropped."""
+    def on_frame_consumed(self) -> None:
+        """Called when a frame has been read or dropped, which frees its slot in the queue."""
         self.queued -= 1
 
-    def _drop(self, frame: bytes, why: str) -> None:
+    def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
         if self._tap is not None:
-            self._tap("net.dropped", self, frame, why)
+            self._tap("net.dropped", self, frame, reason)
 
 
 class Datagrams:
@@ -508,8 +512,8 @@ class Datagrams:
     ) -> None:
         self._env = env
         self._tap = tap
-        self._arrive = self._on_arrival
-        self._free: Instant = 0
+        self._arrive = self._on_frame_arrival
+        self._idle_at: Instant = 0
         self.source = source
         self.target = target
         self.channel = channel
@@ -522,66 +526,66 @@ class Datagrams:
         """Datagrams that have arrived but weren't read yet."""
 
     def send(self, frame: bytes) -> None:
-        """Send a frame, without any notice if it is lost."""
+        """Send a frame as a datagram. The sender isn't notified if the frame is lost."""
         link = self.link
         if self._tap is not None:
             self._tap("net.sent", self, frame, "")
         if link.cut:
-            self._drop(frame, "link cut")
+            self._trace_dropped_frame(frame, "link cut")
         elif link.plain:
             self._env.call_in(link.delay(), self._arrive, frame)
         elif link.holds:
             link.hold(self, frame)
-        elif link.selective and link.drops(frame):
-            self._drop(frame, "filtered")
+        elif link.selective and link.should_drop(frame):
+            self._trace_dropped_frame(frame, "filtered")
         elif link.selective and link.is_too_large(frame):
-            self._drop(frame, "too large")
-        elif link.loss and link.loses():
-            self._drop(frame, "lost")
+            self._trace_dropped_frame(frame, "too large")
+        elif link.loss and link.draw_packet_loss():
+            self._trace_dropped_frame(frame, "lost")
         else:
-            self._transmit(frame)
+            self._transmit_frame(frame)
 
-    def released(self, frame: bytes) -> None:
+    def on_frame_released(self, frame: bytes) -> None:
         """Send a frame that the link had held back."""
         if self.link.cut:
-            self._drop(frame, "link cut")
+            self._trace_dropped_frame(frame, "link cut")
         else:
-            self._transmit(frame)
+            self._transmit_frame(frame)
 
-    def _transmit(self, frame: bytes) -> None:
+    def _transmit_frame(self, frame: bytes) -> None:
         link, now = self.link, self._env.now
-        free = link.leaves(len(frame), now, self._free)
+        free = link.compute_departure_time(len(frame), now, self._idle_at)
         if free - now > DATAGRAM_BACKLOG:
-            self._drop(frame, "throttled")
+            self._trace_dropped_frame(frame, "throttled")
             return
-        self._free = free
-        copies = 2 if link.duplicate and link.draws.happens(link.duplicate) else 1
+        self._idle_at = free
+        copies = 2 if link.duplicate and link.draws.draw_bool(link.duplicate) else 1
         for _ in range(copies):
-            delay = free - now + link.delay() + link.out_of_order()
+            delay = free - now + link.delay() + link.draw_reorder_delay()
             self._env.call_in(delay, self._arrive, frame)
 
-    def _on_arrival(self, frame: bytes) -> None:
+    def _on_frame_arrival(self, frame: bytes) -> None:
         if self.link.cut:
-            self._drop(frame, "link cut")
+            self._trace_dropped_frame(frame, "link cut")
         elif self.generation != self.link.generation:
-            self._drop(frame, "lost")
+            self._trace_dropped_frame(frame, "lost")
         elif not self.target.running:
-            self._drop(frame, "nobody there")
+            self._trace_dropped_frame(frame, "nobody there")
         elif self.queued >= DATAGRAM_QUEUE_LIMIT:
-            self._drop(frame, "buffer full")
+            self._trace_dropped_frame(frame, "buffer full")
         else:
             self.queued += 1
             if self._tap is not None:
                 self._tap("net.delivered", self, frame, "")
             self.target.receiver.deliver(self, frame)
 
-    def consumed(self) -> None:
-        """Note that a frame has left the queue: it was read or dropped."""
+    def on_frame_consumed(self) -> None:
+        """Called when a frame has been read or dropped, which frees its slot in the queue."""
         self.queued -= 1
 
-    def _drop(self, frame: bytes, why: str) -> None:
+    def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
         if self._tap is not None:
-            self._tap("net.dropped", self, frame, why)
+            self._tap("net.dropped", self, frame, reason)
 
 
 assert set(STREAM_TIMEOUT) == set(Channel) - set(DATAGRAMS)

@@ -1,6 +1,6 @@
-"""Record every message in the trace (`net.sent`, `net.delivered`, `net.dropped`) at level full.
+"""Records every sent, delivered and dropped network message, if full tracing is on.
 
-Not here: counting or checking messages (checkers observe steps instead).
+The invariant checkers don't use these records; they observe steps instead.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from itertools import count
 
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.summaries import raft_summary
+from simswarm.swarm.wire.summaries import summarize_raft_message
 from simswarm.worlds.sim.network.streams import Datagrams, Stream
 from simswarm.worlds.sim.recorder import Recorder
 
@@ -21,7 +21,7 @@ _Frames = dict[_Key, list[tuple[bytes, int]]]
 
 
 class MessageTap:
-    """Records messages, with an id that pairs the sending of each with its delivery or loss."""
+    """Traces network messages, with ids that match each send to its delivery or loss."""
 
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder
@@ -33,8 +33,8 @@ class MessageTap:
     def __call__(self, kind: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
         self.record(kind, flow.source.name, flow.target.name, frame, why)
 
-    def record(self, kind: str, source: str, target: str, frame: bytes, why: str = "") -> None:
-        """Record a sent, delivered or dropped frame (encoded message); `why` explains a drop."""
+    def record(self, kind: str, source: str, target: str, frame: bytes, reason: str = "") -> None:
+        """Record a sent, delivered or dropped frame (encoded message); `reason` explains a drop."""
         name, summary = describe_frame(frame)
         key, sent = (source, target, frame), kind == "net.sent"
         fields = (
@@ -42,18 +42,21 @@ class MessageTap:
             ("target", target),
             ("message", name),
             ("size", len(frame)),
-            ("why", why),
-            ("id", self._new_id(key, frame) if sent else self._find_id(key, frame)),
+            ("why", reason),
+            (
+                "id",
+                self._assign_message_id(key, frame) if sent else self._find_message_id(key, frame),
+            ),
             ("summary", summary),
         )
         self._recorder.record(source if sent else target, kind, fields)
 
-    def _new_id(self, key: _Key, frame: bytes) -> int:
+    def _assign_message_id(self, key: _Key, frame: bytes) -> int:
         number = next(self._ids)
         self._in_flight[key].append((frame, number))
         return number
 
-    def _find_id(self, key: _Key, frame: bytes) -> int | None:
+    def _find_message_id(self, key: _Key, frame: bytes) -> int | None:
         # Equal datagrams may overtake each other, so frames are compared by identity.
         waiting = self._in_flight.get(key, [])
         for position, (sent, number) in enumerate(waiting):
@@ -68,10 +71,12 @@ class MessageTap:
 
 
 def describe_frame(frame: bytes) -> tuple[str, str | None]:
-    """Return the name of a frame's message (`?` if it can't be read), and its summary if it is a
-    Raft message."""
+    """Return the name of a frame's message and, for a Raft message, its summary.
+
+    The name is `?` if the frame can't be decoded.
+    """
     try:
         message = codec.decode(frame)
     except RemoteProtocolError:
         return "?", None
-    return type(message).__name__, raft_summary(message)
+    return type(message).__name__, summarize_raft_message(message)

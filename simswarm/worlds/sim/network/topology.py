@@ -25,7 +25,7 @@ Ends: TypeAlias = tuple[str, str]
 """The two ends of a link."""
 
 
-class Cable(Value, frozen=True):
+class PhysicalLink(Value, frozen=True):
     """The properties of a physical link, which add to those of the network's profile."""
 
     latency: Duration = 0
@@ -39,7 +39,7 @@ class PhysicalNetwork:
 
     racks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     switches: tuple[str, ...] = ()
-    links: Mapping[Ends, Cable] = field(default_factory=dict)
+    links: Mapping[Ends, PhysicalLink] = field(default_factory=dict)
 
     @cached_property
     def graph(self) -> Any:
@@ -48,41 +48,43 @@ class PhysicalNetwork:
 
         graph = nx.Graph()
         graph.add_nodes_from((*self.racks, *self.switches))
-        links = self.links or dict.fromkeys(combinations(self.racks, 2), Cable())
-        for index, (ends, cable) in enumerate(links.items()):
+        links = self.links or dict.fromkeys(combinations(self.racks, 2), PhysicalLink())
+        for index, (ends, link) in enumerate(links.items()):
             # No two routes cost the same, so the choice doesn't depend on the version of networkx.
-            cost = ((cable.latency * len(links) + 1) << len(links)) + (1 << index)
-            graph.add_edge(*ends, cable=cable, cost=cost)
+            cost = ((link.latency * len(links) + 1) << len(links)) + (1 << index)
+            graph.add_edge(*ends, link=link, cost=cost)
         return graph
 
     @cached_property
     def places(self) -> Mapping[str, str]:
-        """The vertex of each node: its rack, or itself if it has links of its own."""
-        linked = {end: end for ends in self.links for end in ends if not self.forwards(end)}
+        """The graph vertex of each node: its rack, or the node itself if it is linked directly."""
+        linked = {end: end for ends in self.links for end in ends if not self.can_forward(end)}
         return linked | {node: rack for rack, nodes in self.racks.items() for node in nodes}
 
-    def forwards(self, name: str) -> bool:
-        """True for a rack or a switch."""
+    def can_forward(self, name: str) -> bool:
+        """Return True if the vertex forwards traffic, that is, if it is a rack or a switch."""
         return name in self.racks or name in self.switches
 
     def neighbours(self, name: str) -> tuple[str, ...]:
-        """Return the other ends of the links of a rack, a switch or a node."""
+        """Return the vertices that are directly linked to a rack, switch or node."""
         return tuple(b if a == name else a for a, b in self.links if name in (a, b))
 
-    def routes(self, start: str, works: Callable[[str, str], bool]) -> Mapping[str, list[str]]:
-        """Return the route to each vertex that working links lead to, with both of its ends."""
+    def routes(self, start: str, is_link_up: Callable[[str, str], bool]) -> Mapping[str, list[str]]:
+        """Return the best route from `start` to each reachable vertex, including both endpoints."""
         import networkx as nx
 
         def cost(here: str, there: str, edge: Mapping[str, int]) -> int | None:
-            is_open = (here == start or self.forwards(here)) and works(here, there)
+            is_open = (here == start or self.can_forward(here)) and is_link_up(here, there)
             return edge["cost"] if is_open else None
 
         return dict(nx.single_source_dijkstra_path(self.graph, start, weight=cost))
 
-    def reached(self, node: str, others: Sequence[str], broken: Sequence[str] = ()) -> list[str]:
-        """Return the nodes that a node reaches.
+    def find_reachable_nodes(
+        self, node: str, others: Sequence[str], broken: Sequence[str] = ()
+    ) -> list[str]:
+        """Return the nodes among `others` that are reachable from `node`.
 
-        `broken`: a rack or switch that has failed, or the two ends of a link.
+        `broken` names a failed rack or switch, or the two ends of a failed link.
         """
         start, failed = self.places[node], set(broken)
         if failed == {start}:
@@ -93,10 +95,12 @@ class PhysicalNetwork:
         return [other for other in others if self.places[other] in routes]
 
     def single_points_of_failure(self, managers: Sequence[str]) -> Iterator[tuple[str, ...]]:
-        """Yield each rack, switch and link without which no manager reaches a majority."""
+        """Yield each rack, switch and link whose failure leaves no manager with a quorum."""
         if not all(manager in self.places for manager in managers):
             return
         for broken in (*zip((*self.racks, *self.switches)), *self.links):
-            counts = (len(self.reached(manager, managers, broken)) for manager in managers)
+            counts = (
+                len(self.find_reachable_nodes(manager, managers, broken)) for manager in managers
+            )
             if not any(2 * count > len(managers) for count in counts):
                 yield broken

@@ -1,12 +1,12 @@
-"""Requests, and the applications that answer them. Swarm knows nothing of either.
+"""Simulates application traffic: client requests, and the applications that serve them.
 
     client ──> load balancer ──> entry node's tables ──> link ──> server ──> its calls ──> …
     client.py  balancer.py       routing.py              tcp.py   servers.py
 
-One request from a caller to a server and back is an exchange (`exchange.py`). The caller's node
-routes it with what gossip has told it, and the answer needs the tables of the server's node. The
-real state of the links and of the container decides if it succeeds. So a node with stale tables
-loses requests, as in a real swarm.
+A request together with its response is an exchange (`exchange.py`). The caller's node routes the
+request with the tables that it has learned through gossip, and the response is routed with the
+tables of the server's node. Success depends on the actual state of the links and the container, so
+a node with stale tables loses requests, as in a real swarm. Swarm itself never sees this traffic.
 
     via ingress   published port of any node ──> its load balancer ──> a task
     via host      port that a task publishes on its own node ──> that task

@@ -1,6 +1,7 @@
-"""Describes what the tasks of a service do with a request, and what they can ask about the swarm.
+"""Describes how simulated applications handle requests and discover other services.
 
-Not here: doing it (`servers.py`), the keys of a scenario (`scenario/model/applications.py`).
+The behaviour is simulated in `servers.py`. The scenario keys are defined in
+`scenario/model/applications.py`.
 """
 
 from __future__ import annotations
@@ -16,14 +17,15 @@ from simswarm.worlds.sim.traffic.routing import Address
 
 
 class Call(Value, frozen=True):
-    """A request that a task sends for each request that it gets."""
+    """A downstream request that a task sends for each request that it receives."""
 
     names: tuple[str, ...]
-    """Names as containers resolve them, of which one must answer; for a proxy's upstream one name
-    or selector."""
+    """Alternative DNS names, of which one must respond; for a proxy's upstream, one name or
+    selector.
+    """
     timeout: Duration | None = None
-    """None: the time that the caller has left."""
-    is_kept: bool = False
+    """The call's timeout, or None to use the time left until the caller's deadline."""
+    is_persistent: bool = False
     is_optional: bool = False
 
 
@@ -35,45 +37,47 @@ class Application(Value, frozen=True):
     """The time for which a starting container waits for `needs_to_start`."""
     calls: tuple[Call, ...] = ()
     upstreams: tuple[Call, ...] = ()
-    """For a proxy: the destinations of the flows through it. A request goes to one of them."""
+    """The upstreams of a proxy. Each proxied request is forwarded to one of them."""
     needs_to_start: tuple[str, ...] = ()
     needs_for_health: tuple[str, ...] = ()
     capacity: int | None = None
     resolve: Literal["always", "once"] | Duration = "always"
-    """A duration is the time between two polls of the managers."""
+    """The service discovery mode: a DNS lookup for each call (`always`) or at startup (`once`), or
+    the interval at which the managers are polled.
+    """
     retries: int = 0
     quorum: tuple[str, ...] = ()
-    """The services of whose members a majority must be together."""
+    """The services that form a quorum: a task fails requests unless it reaches a majority."""
 
 
 class Directory(Protocol):
-    """The services of a swarm: their applications, and what the managers know of them."""
+    """Lookup interface for the services of a swarm: their applications, tasks and networks."""
 
     def application(self, service: str) -> Application:
         """Return the behaviour of a service's tasks."""
         ...
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
-        """Return the networks of a task, by its id."""
+        """Return the network attachments of the task with the given id."""
         ...
 
     def is_stopping(self, service: str, task: str) -> bool:
-        """True if the managers have ordered a task to stop, by its id."""
+        """Return True if the managers have instructed the task with this id to stop."""
         ...
 
-    def selected(self, name: str) -> Sequence[str]:
-        """Return the services that a selector matches now; for any other name, only itself."""
+    def select_services(self, name: str) -> Sequence[str]:
+        """Return the services that a selector matches now, or just `name` for a plain name."""
         ...
 
-    def service_named(self, name: str, networks: Sequence[str]) -> str:
-        """Return the service that has a name on these networks; the name itself if none has."""
+    def resolve_service_name(self, name: str, networks: Sequence[str]) -> str:
+        """Return the service that `name` refers to on these networks; by default, `name`."""
         ...
 
     def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
-        """Ask the managers from a node for the tasks behind a name or selector.
+        """Query the managers from `node` for the running tasks that match a name or selector.
 
         Returns:
-            Their addresses on these networks; None if the managers don't answer.
+            The tasks' addresses on these networks, or None if the managers don't respond.
         """
         ...
 

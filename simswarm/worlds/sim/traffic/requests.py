@@ -9,9 +9,9 @@ from simswarm.swarm.base.time import Duration, Instant
 
 Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
 BY_PORT: tuple[Via, ...] = ("ingress", "host")
-"""The ways over a published port; they have the names of the ports' modes."""
-ANSWER_SIZE = 4096
-"""The size of an answer in bytes, unless a flow gives another."""
+"""The `Via` values that use a published port; they are named after the publish modes."""
+RESPONSE_SIZE = 4096
+"""The default size of a response, in bytes."""
 
 REFUSED = "connection refused"
 RESET = "connection reset"
@@ -32,21 +32,22 @@ ERRORS = (
 
 
 class Request(NamedTuple):
-    """A request of a flow."""
+    """A request that the client of a traffic flow sends."""
 
     service: str
     """The service that the client connects to; for `vip` and `dnsrr` any name of it."""
     via: Via
+    """The way in which the client reaches the service: by a published port, or by a DNS name."""
     port: int
     """A published port, 0 if there is none; for `vip` and `dnsrr` the containers' port."""
     networks: tuple[str, ...]
     """The ids of the networks that the service has in common with the client."""
     nodes: Sequence[str] | None
-    """The nodes where it may enter; None: any."""
+    """The allowed entry nodes, or None if any node is allowed."""
     upstream: str = ""
-    """If `service` is a proxy: the name or selector to which it passes the request on."""
+    """The name or selector to which the request is forwarded, if `service` is a proxy."""
     is_traced: bool = False
-    """True if its outcome must have all calls that it caused."""
+    """True if the outcome must include all downstream calls."""
 
     @property
     def dns_name(self) -> str:
@@ -56,8 +57,10 @@ class Request(NamedTuple):
 
 
 class Route(NamedTuple):
-    """The table entries that a node has chosen for a connection; empty from the first that it
-    lacked."""
+    """The results of the table lookups with which a node routed a connection.
+
+    If a lookup failed, its field and all later fields are empty.
+    """
 
     name: str = ""
     """The name that was looked up in DNS."""
@@ -73,39 +76,39 @@ class Outcome(NamedTuple):
     """The outcome of a request or of a call. `error` is empty if it succeeded."""
 
     entry: str = ""
-    """The node where it entered, or the caller's."""
+    """The node where the request entered the swarm, or the calling task's node."""
     route: Route = Route()
     error: str = ""
     latency: Duration = 0
     cause: str = ""
-    """The reason for the error; empty if that is the last of `calls`, or isn't known."""
+    """The reason for the error; empty if it is unknown, or if the last of `calls` caused it."""
     age: Duration = 0
-    """The age of its connection when it was sent; 0 for a new one."""
+    """The age of the connection when the request was sent; 0 for a new connection."""
     caller: str = ""
-    """The service that sent it; empty for the client of a flow."""
+    """The calling service; empty for the client of a traffic flow."""
     callee: str = ""
-    """The service that it was sent to."""
+    """The service that the request was sent to."""
     task: str = ""
-    """The task that accepted it, such as `web.2`."""
+    """The task that accepted the request, such as `web.2`."""
     is_callee_down: bool = False
-    """True if it failed while no container of `callee` answered."""
+    """True if the request failed while `callee` had no container ready to serve it."""
     sent: Instant = 0
     stuck_since: Instant = 0
-    """The time at which it met `cause`. Both are in the kernel's time, and 0 in live runs."""
+    """The time at which `cause` first occurred. Like `sent`, in kernel time; 0 in live runs."""
     calls: tuple[Outcome, ...] = ()
-    """The calls that the task made for it: all if it is traced, otherwise the last."""
+    """The task's downstream calls: all if the request is traced, otherwise only the last."""
 
     @property
-    def origin_of_error(self) -> Outcome:
-        """The call, at any depth, with which the failure began."""
+    def root_cause_outcome(self) -> Outcome:
+        """The outcome of the call, at any depth, that was the root cause of the failure."""
         outcome = self
         while not outcome.cause and outcome.calls and outcome.calls[-1].error:
             outcome = outcome.calls[-1]
         return outcome
 
 
-class Break(NamedTuple):
-    """A kept connection that its client has found broken."""
+class BrokenConnection(NamedTuple):
+    """A report that a client's persistent connection has broken."""
 
     service: str
     entry: str
@@ -121,7 +124,7 @@ class Client(Protocol):
         ...
 
     def expect(self, request: Request) -> None:
-        """Let the load balancer in front begin to check the nodes for requests like this one."""
+        """Register the request's possible entry nodes with the external load balancer."""
         ...
 
     def check(
@@ -130,6 +133,6 @@ class Client(Protocol):
         """Open a connection to a node's port, and report True if it is accepted in time."""
         ...
 
-    def misjudged_node(self, request: Request) -> str:
-        """Return a node that the load balancer has yet to drop or take back; empty if none."""
+    def find_stale_backend(self, request: Request) -> str:
+        """Return a node whose health in the load balancer is out of date, or an empty string."""
         ...

@@ -1,7 +1,7 @@
 """Routes a new connection by one node's tables: DNS, load balancers, overlay peers.
 
 Source: moby/ipvs (round robin over servers with a weight); libnetwork resolver.go (shuffled
-answers).
+responses).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from simswarm.worlds.sim.traffic.requests import Route, Via
 
 
 class PublishedPort(NamedTuple):
-    """The port that the service `name` publishes; `number` is 0 if it has none."""
+    """A port published by the service `name`; `number` is 0 if the service publishes none."""
 
     name: str
     mode: Via
@@ -24,14 +24,14 @@ class PublishedPort(NamedTuple):
 
 
 class Name(NamedTuple):
-    """A name to look up in DNS, on these networks in turn."""
+    """A destination given as a DNS name, with the networks to search in order."""
 
     name: str
     networks: tuple[str, ...]
 
 
 class Address(NamedTuple):
-    """An address that the caller knows for a name: a task's, or a virtual IP."""
+    """A resolved address for a name: a task's IP address, or a virtual IP."""
 
     name: str
     network: str
@@ -43,12 +43,13 @@ Destination: TypeAlias = PublishedPort | Name | Address
 
 
 def look_up(tables: NodeNetworks, name: str, networks: Iterable[str]) -> list[Address]:
-    """Return the addresses that DNS has for a name, on the first network that knows it."""
+    """Resolve a name in a node's DNS, using the first network on which the name exists."""
     discovery = tables.discovery
-    for network in filter(tables.is_on, networks):
-        if found := discovery.resolve(network, name):
+    for network in filter(tables.is_attached_to, networks):
+        if addresses := discovery.resolve(network, name):
             return [
-                Address(name, network, one, _is_virtual(discovery, network, one)) for one in found
+                Address(name, network, address, _is_virtual_address(discovery, network, address))
+                for address in addresses
             ]
     return []
 
@@ -60,21 +61,25 @@ def find_route(entry: str, tables: NodeNetworks, to: Destination, entropy: Entro
         case PublishedPort(_, "host", number):
             return Route(node=entry if number else "")
         case PublishedPort(_, _, number):
-            server = _next_server(discovery.balancer_of_port(number))
+            server = _choose_next_backend(discovery.balancer_of_port(number))
             return Route("", f"port {number}", discovery.ingress, server)
         case Name(name, networks):
-            found = look_up(tables, name, networks)
-            route = find_route(entry, tables, entropy.choice(found), entropy) if found else Route()
+            addresses = look_up(tables, name, networks)
+            route = (
+                find_route(entry, tables, entropy.choice(addresses), entropy)
+                if addresses
+                else Route()
+            )
             return route._replace(name=name)
         case Address(_, network, address, is_virtual) if is_virtual:
-            server = _next_server(discovery.balancer_of(network, address))
+            server = _choose_next_backend(discovery.balancer_of(network, address))
             return Route("", address, network, server)
         case _:
             return Route("", "", to.network, to.address)
 
 
-def find_peer(entry: str, tables: NodeNetworks, network: str, address: str) -> str:
-    """Return the node that has an address according to the entry node; empty if it has no entry."""
+def find_node_by_address(entry: str, tables: NodeNetworks, network: str, address: str) -> str:
+    """Return the node that hosts an address in the entry node's peer table, or an empty string."""
     overlay = tables.overlays.get(network)
     host = None if overlay is None else overlay.host_of(address)
     if host is None:
@@ -82,15 +87,18 @@ def find_peer(entry: str, tables: NodeNetworks, network: str, address: str) -> s
     return host or entry
 
 
-def is_forgotten(tables: NodeNetworks, route: Route) -> bool:
-    """True if the route's load balancer has removed its task, which ends its connections."""
+def is_backend_removed(tables: NodeNetworks, route: Route) -> bool:
+    """Return True if the route's task was removed from its load balancer.
+
+    The removal terminates the connections to that task.
+    """
     return bool(route.balancer) and not tables.discovery.endpoints_at(route.network, route.address)
 
 
-def _is_virtual(discovery: ServiceDiscovery, network: str, address: str) -> bool:
-    """True if an address isn't that of a container."""
+def _is_virtual_address(discovery: ServiceDiscovery, network: str, address: str) -> bool:
+    """Return True if the address is a service's virtual IP rather than a container's IP."""
     return not (discovery.reverse(network, address) or discovery.endpoints_at(network, address))
 
 
-def _next_server(balancer: LoadBalancer | None) -> str:
+def _choose_next_backend(balancer: LoadBalancer | None) -> str:
     return "" if balancer is None else balancer.next_server() or ""

@@ -1,15 +1,15 @@
-"""The applications in running containers: they accept requests, work on them, and call others.
+"""Simulates the applications in containers, which process requests and call other services.
 
-    accepted ──> waiting for a free worker ──> `takes` ──> each call in turn ──> answer
+    accepted ──> waiting for a free worker ──> `takes` ──> each call in turn ──> response
 
 Invariants:
-    I1. A task works on at most `capacity` requests. The others wait in order of arrival, and leave
-        the queue when their caller gives up.
+    I1. A task processes at most `capacity` requests at a time. The others wait in order of arrival,
+        and leave the queue when their caller times out.
     I2. A call starts on the caller's node, and is routed like any other request.
-    I3. Memory is bounded: clients stop at `MOST_EXCHANGES`, and so do retries. These can fail
-        without taking any time, so `MOST_RETRIES` limits them too.
+    I3. Memory is bounded: clients and retries stop at `MAX_OPEN_EXCHANGES`. Retries can fail in
+        zero simulated time, so `MAX_RETRIES_PER_SECOND` limits them too.
 
-Not here: the way of a request over the network (`exchange.py`).
+The network transport of a request is implemented in `exchange.py`.
 """
 
 from __future__ import annotations
@@ -20,36 +20,36 @@ from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.model.networks import plain_name
+from simswarm.swarm.model.networks import extract_service_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.traffic.applications import Call, Directory
 from simswarm.worlds.sim.traffic.exchange import (
+    ConnectionPool,
     Exchange,
-    KeptConnections,
-    Order,
-    Origin,
+    RequestContext,
     RequestFailed,
+    RequestSpec,
     Script,
 )
 from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
-from simswarm.worlds.sim.traffic.tcp import Path, tables_of
+from simswarm.worlds.sim.traffic.tcp import Path, get_routing_tables
 from simswarm.worlds.sim.world import World
 
-MOST_EXCHANGES = 50_000
-"""The number of requests and calls that can be open at a time."""
-MOST_CALLS = 1_000
-"""A request that has caused so many calls causes no more retries."""
-MOST_RETRIES = 50_000
-"""The number of retries that all services together can make in a second."""
-DEEPEST_CALL = 32
-"""The longest chain of calls. Only a circle is longer."""
+MAX_OPEN_EXCHANGES = 50_000
+"""The maximum number of requests and downstream calls that are open at the same time."""
+MAX_CALLS_PER_REQUEST = 1_000
+"""The number of downstream calls after which a request's calls are no longer retried."""
+MAX_RETRIES_PER_SECOND = 50_000
+"""The maximum number of retries per simulated second, across all services."""
+MAX_CALL_DEPTH = 32
+"""The maximum depth of nested calls. A deeper chain is treated as a cycle."""
 
 
 class Servers:
-    """The servers in all containers of a world."""
+    """The registry of the simulated application servers in all containers."""
 
     def __init__(self, world: World, directory: Directory, entropy: Entropy) -> None:
         self.world, self.directory, self._entropy = world, directory, entropy
@@ -60,54 +60,56 @@ class Servers:
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
         self._tables: dict[str, NodeNetworks] = {}
-        """By node: the last tables that it was seen to have."""
+        """The last known routing tables of each node."""
 
     @property
     def is_full(self) -> bool:
-        """True if no further request should be sent."""
-        return self.open_exchanges >= MOST_EXCHANGES
+        """True if the limit of open requests has been reached."""
+        return self.open_exchanges >= MAX_OPEN_EXCHANGES
 
-    def take_retry(self) -> bool:
-        """Count a service's retry; False if it can't be simulated."""
+    def try_consume_retry(self) -> bool:
+        """Count a retry against the simulator's limits. Return False if a limit is exceeded."""
         if (second := self.world.now // SECOND) != self._second:
             self._second, self._retries = second, 0
         self._retries += 1
-        return self._retries <= MOST_RETRIES and not self.is_full
+        return self._retries <= MAX_RETRIES_PER_SECOND and not self.is_full
 
     def unsettled_reason(self) -> str:
-        """Name a proxy whose list of tasks is out of date; empty if there is none."""
+        """Describe a proxy whose task list is out of date; return an empty string if none is."""
         for servers in self._by_service.values():
             for server in servers:
-                if name := server.stale_name():
-                    return f"{server.task} doesn't know all tasks of {name} yet"
+                if name := server.find_stale_name():
+                    return f"{server.task} has an outdated list of the tasks of {name}"
         return ""
 
     def start(self, node: str, container: Container) -> Server:
-        """Return the server of a container that starts."""
+        """Create and register the server of a starting container."""
         server = Server(self, node, container, self._entropy.fork(container.config.task))
         self._by_service[server.service][server] = None
         for network, address in server.addresses.items():
             self._by_address[node, network, address] = server
-        self.kernel_tables(node)
+        self.get_forwarding_tables(node)
         return server
 
     def remove(self, server: Server) -> None:
-        """Forget a server whose container has ended."""
+        """Unregister a server whose container has exited."""
         del self._by_service[server.service][server]
         for network, address in server.addresses.items():
             if self._by_address.get((server.node, network, address)) is server:
                 del self._by_address[server.node, network, address]
 
-    def kernel_tables(self, node: str) -> NodeNetworks | None:
+    def get_forwarding_tables(self, node: str) -> NodeNetworks | None:
         """Return the tables by which a node forwards packets; None if it has none.
 
         If only dockerd has died and its containers run on, the kernel still has its last tables.
         """
         host = self.world.hosts[node]
-        if (tables := tables_of(host)) is not None:
+        if (tables := get_routing_tables(host)) is not None:
             self._tables[node] = tables
             return tables
-        has_survivors = not host.up and any(one.running for one in host.engine.containers.values())
+        has_survivors = not host.up and any(
+            container.running for container in host.engine.containers.values()
+        )
         return self._tables.get(node) if has_survivors else None
 
     def neighbours(self, route: Route) -> set[str]:
@@ -116,10 +118,10 @@ class Servers:
         return set() if server is None else server.neighbours
 
     def is_in_use(self, route: Route) -> bool:
-        """True if a container on any node has the address of a route."""
+        """Return True if the route's IP address is assigned to a container on any node."""
         return any(key[1:] == (route.network, route.address) for key in self._by_address)
 
-    def listener(self, to: Destination, path: Path) -> Server:
+    def find_listening_server(self, to: Destination, path: Path) -> Server:
         """Return the server at the end of a path.
 
         Raises:
@@ -127,59 +129,64 @@ class Servers:
         """
         route = path.route
         if not route.address:
-            local = [one for one in self._by_service[to.name] if one.node == route.node]
+            local = [server for server in self._by_service[to.name] if server.node == route.node]
             if not local:
                 raise RequestFailed(REFUSED, f"no task of {to.name} runs on {route.node}")
-            server = max(local, key=lambda one: one.container.listening)
+            server = max(local, key=lambda candidate: candidate.container.listening)
         elif found := self._by_address.get((route.node, route.network, route.address)):
             server = found
         else:
             raise RequestFailed(REFUSED, f"the task at {route.address} has ended")
-        if not self._is_meant(server, to, path):
+        if not self._is_intended_server(server, to, path):
             raise RequestFailed(REFUSED, f"{route.address} belongs to {server.task} now")
         if not server.container.listening:
-            raise RequestFailed(REFUSED, f"{server.task} {_why_not_listening(server.container)}")
+            raise RequestFailed(
+                REFUSED, f"{server.task} {_explain_not_listening(server.container)}"
+            )
         return server
 
-    def _is_meant(self, server: Server, to: Destination, path: Path) -> bool:
-        """False if the address has gone to a task of another service, which has other ports."""
+    def _is_intended_server(self, server: Server, to: Destination, path: Path) -> bool:
+        """Return False if the address has been reassigned to a task of another service."""
         if not isinstance(to, PublishedPort):
-            return plain_name(to.name) in server.names
+            return extract_service_name(to.name) in server.names
         route = path.route
         tasks = path.tables.discovery.endpoints_at(route.network, route.address)
         return server.service == to.name or server.container.config.task in tasks
 
-    def service_of(self, to: Destination) -> str:
-        """Return the service that a destination stands for."""
+    def get_service_name(self, to: Destination) -> str:
+        """Return the name of the service that a destination refers to."""
         match to:
             case PublishedPort(name):
                 return name
             case Name(name, networks):
-                return self.directory.service_named(name, networks)
+                return self.directory.resolve_service_name(name, networks)
             case Address(name, network):
-                return self.directory.service_named(name, (network,))
+                return self.directory.resolve_service_name(name, (network,))
 
     def is_down(self, service: str, route: Route) -> bool:
-        """True if no container of a service answers. For a route that found no task, those that are
-        about to stop don't count, since they have left the tables."""
+        """Return True if no container of a service is ready to serve requests.
+
+        If the route found no task, tasks that are about to stop don't count, because they have
+        already been removed from the routing tables.
+        """
         for server in self._by_service[service]:
             task = server.container.config.task
             is_hidden = not (route.address or route.node) and self.directory.is_stopping(
                 service, task
             )
-            if server.container.answers and not is_hidden:
+            if server.container.is_serving and not is_hidden:
                 return False
         return True
 
     def accepts(self, node: str, port: PublishedPort) -> bool:
-        """True if a node should accept connections on a published port, as far as it can tell."""
-        host, tables = self.world.hosts[node], self.kernel_tables(node)
+        """Return True if a node is expected to accept connections on a published port."""
+        host, tables = self.world.hosts[node], self.get_forwarding_tables(node)
         if tables is None or host.paused or not port.number:
             return False
         servers = self._by_service[port.name]
         if port.mode == "host":
-            return any(one.node == node and one.container.listening for one in servers)
-        has_server = any(one.container.answers for one in servers)
+            return any(server.node == node and server.container.listening for server in servers)
+        has_server = any(server.container.is_serving for server in servers)
         return has_server and tables.discovery.balancer_of_port(port.number) is not None
 
     def mtu(self, network: str) -> int:
@@ -187,7 +194,7 @@ class Servers:
         return self.directory.mtu(network)
 
 
-def _why_not_listening(container: Container) -> str:
+def _explain_not_listening(container: Container) -> str:
     if container.behaviour.listen is None:
         return "never listens"
     return "doesn't listen yet" if container.sigterm_at is None else "is stopping"
@@ -205,59 +212,67 @@ class Server:
         self._takes = sampler(self._application.takes)
         attachments = servers.directory.attachments(config.service, config.task)
         self.addresses = {
-            one.network_id: one.addresses[0].partition("/")[0]
-            for one in attachments
-            if one.addresses
+            attachment.network_id: attachment.addresses[0].partition("/")[0]
+            for attachment in attachments
+            if attachment.addresses
         }
-        """By network."""
+        """The task's IP address on each network, by network id."""
         self.neighbours: set[str] = set()
-        """The addresses of callers in its ARP cache. Simplified: they stay, as they do in Linux
-        only while a caller keeps coming."""
-        aliases = [alias for one in attachments for alias in one.aliases]
+        """The caller addresses in the container's ARP cache.
+
+        Simplified: entries never expire, whereas Linux keeps them only while they are in use.
+        """
+        aliases = [alias for attachment in attachments for alias in attachment.aliases]
         self.names = frozenset(name.lower() for name in (config.service, *aliases))
-        self._networks = tuple(one.network_id for one in attachments if one.name != INGRESS)
-        """The networks on which it can look names up."""
+        self._networks = tuple(
+            attachment.network_id for attachment in attachments if attachment.name != INGRESS
+        )
+        """The networks on which the container can resolve names."""
         self._open: dict[Exchange, None] = {}
         self._waiting: OrderedDict[Exchange, None] = OrderedDict()
         self._working: dict[Exchange, None] = {}
-        self._kept = KeptConnections()
-        self._known: dict[str, list[Address]] = {}
-        """By name: the addresses from its start or its last poll."""
-        self._turns: Counter[str] = Counter()
+        self._connection_pool = ConnectionPool()
+        self._cached_addresses: dict[str, list[Address]] = {}
+        """The cached addresses for each name, from startup or from the last poll."""
+        self._call_counts: Counter[str] = Counter()
         """By name: the number of calls so far, for round robin."""
         self._failed_at: dict[str, Instant] = {}
         """By name: the time at which a call to it last failed."""
 
-    # ── the container's life ─────────────────────────────────────────────────────────────────
+    # ── container lifecycle ──────────────────────────────────────────────────────────────────
 
     @property
     def open_requests(self) -> int:
-        """The number of requests that it has accepted and not answered."""
+        """The number of accepted requests that have no response yet."""
         return len(self._open)
 
     @property
     def health_depends_on_others(self) -> bool:
-        """True if each health check has to ask `check_health`."""
+        """True if the health check depends on other services, and must call `check_health`."""
         return bool(self._application.needs_for_health)
 
     def start(self, on_result: Callable[[bool], None]) -> None:
-        """Look for what it needs at its start; report, now or later, False if it exits with 1."""
+        """Probe the startup dependencies. `on_result(False)` makes the container exit with 1."""
         resolve = self._application.resolve
-        if resolve == "once" and (unknown := self._resolve_once()):
-            self._observe_need(unknown, "exit", UNKNOWN_HOST)
+        if resolve == "once" and (unknown := self._resolve_and_cache_names()):
+            self._record_dependency_failure(unknown, "exit", UNKNOWN_HOST)
             on_result(False)
             return
         if isinstance(resolve, int):
-            self._poll(resolve)
+            self._poll_running_tasks(resolve)
         application = self._application
-        self._ask(application.needs_to_start, "exit", application.needs_timeout, on_result)
+        self._probe_dependencies(
+            application.needs_to_start, "exit", application.needs_timeout, on_result
+        )
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
-        """Ask what it needs to be healthy; report within `timeout` True if all of it answers."""
-        self._ask(self._application.needs_for_health, "unhealthy", timeout, on_result)
+        """Probe the health check's dependencies; report True if all respond within `timeout`."""
+        self._probe_dependencies(
+            self._application.needs_for_health, "unhealthy", timeout, on_result
+        )
 
     def end(self) -> None:
-        """Drop its open requests, because the container has ended."""
+        """Drop all open requests, because the container has exited."""
         self._servers.remove(self)
         dropped = list(self._open)
         self._open.clear()
@@ -266,7 +281,7 @@ class Server:
         for exchange in dropped:
             exchange.on_server_ended()
 
-    def _ask(
+    def _probe_dependencies(
         self, names: Sequence[str], effect: str, timeout: Duration, report: Callable[[bool], None]
     ) -> None:
         """Send a request to each name in turn; report False as soon as one fails."""
@@ -279,94 +294,96 @@ class Server:
             if not self.container.running:
                 return
             if outcome.error:
-                self._observe_need(names[0], effect, outcome.error)
+                self._record_dependency_failure(names[0], effect, outcome.error)
                 report(False)
             else:
-                self._ask(names[1:], effect, timeout - outcome.latency, report)
+                self._probe_dependencies(names[1:], effect, timeout - outcome.latency, report)
 
-        order = Order(self.node, Name(names[0], self._networks), timeout, Origin(), self.service)
-        Exchange(self._servers, order, self._entropy, on_outcome).start()
+        spec = RequestSpec(
+            self.node, Name(names[0], self._networks), timeout, RequestContext(), self.service
+        )
+        Exchange(self._servers, spec, self._entropy, on_outcome).start()
 
-    def _observe_need(self, name: str, effect: str, error: str) -> None:
+    def _record_dependency_failure(self, name: str, effect: str, error: str) -> None:
         task = dict(self.container.config.trace_fields)
         observe = self._servers.world.observe
         observe(self.node, "application.needs", **task, name=name, effect=effect, error=error)
 
-    # ── finding what it calls ────────────────────────────────────────────────────────────────
+    # ── service discovery ────────────────────────────────────────────────────────────────────
 
-    def _called_names(self) -> Iterator[str]:
+    def _list_called_names(self) -> Iterator[str]:
         calls = (*self._application.calls, *self._application.upstreams)
         return (name for call in calls for name in call.names)
 
-    def _resolve_once(self) -> str:
-        """Look up all that it calls, and keep the answers. Return a name that is unknown."""
-        tables = tables_of(self._servers.world.hosts[self.node])
-        for name in self._called_names():
-            known = self._known[name] = []
-            for service in self._servers.directory.selected(name):
+    def _resolve_and_cache_names(self) -> str:
+        """Resolve and cache all called names. Return the first unknown name, or an empty string."""
+        tables = get_routing_tables(self._servers.world.hosts[self.node])
+        for name in self._list_called_names():
+            known = self._cached_addresses[name] = []
+            for service in self._servers.directory.select_services(name):
                 known += [] if tables is None else look_up(tables, service, self._networks)
             if not known:
                 return name
         return ""
 
-    def _poll(self, interval: Duration) -> None:
-        """Ask the managers for the running tasks; keep the old list if they don't answer."""
+    def _poll_running_tasks(self, interval: Duration) -> None:
+        """Poll the managers for the running tasks; keep the old list if they don't respond."""
         if not self.container.running:
             return
-        for name in self._called_names():
+        for name in self._list_called_names():
             tasks = self._servers.directory.running_tasks(name, self.node, self._networks)
             if tasks is not None:
-                self._known[name] = tasks
-        self._servers.world.env.call_in(interval, self._poll, interval)
+                self._cached_addresses[name] = tasks
+        self._servers.world.env.call_in(interval, self._poll_running_tasks, interval)
 
-    def stale_name(self) -> str:
-        """Return a name for which the next poll would find other tasks; empty if there is none."""
+    def find_stale_name(self) -> str:
+        """Return a name whose cached task list is out of date, or an empty string if none is."""
         if isinstance(self._application.resolve, int):
-            for name in self._called_names():
+            for name in self._list_called_names():
                 tasks = self._servers.directory.running_tasks(name, self.node, self._networks)
-                if tasks != self._known.get(name):
+                if tasks != self._cached_addresses.get(name):
                     return name
         return ""
 
-    def _destination(self, name: str) -> Destination | None:
-        """Choose where the next call to a name or selector goes; None if it knows of nothing."""
-        choices: Sequence[Destination] = self._known.get(name, ())
+    def _choose_destination(self, name: str) -> Destination | None:
+        """Choose the next destination for a name or selector by round robin, or None if unknown."""
+        choices: Sequence[Destination] = self._cached_addresses.get(name, ())
         if self._application.resolve == "always":
-            services = self._servers.directory.selected(name)
+            services = self._servers.directory.select_services(name)
             choices = [Name(service, self._networks) for service in services]
-        self._turns[name] += 1
-        return choices[self._turns[name] % len(choices)] if choices else None
+        self._call_counts[name] += 1
+        return choices[self._call_counts[name] % len(choices)] if choices else None
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
     def accept(self, exchange: Exchange) -> None:
-        """Count a request as open."""
+        """Register an incoming request as in progress."""
         self._open[exchange] = None
 
     def is_working_on(self, exchange: Exchange) -> bool:
-        """True if it has begun to work on a request, and hasn't finished."""
+        """Return True if the request is being processed."""
         return exchange in self._working
 
     def close(self, exchange: Exchange) -> None:
-        """Forget a request."""
+        """Remove a request from the open and queued requests."""
         self._open.pop(exchange, None)
         self._waiting.pop(exchange, None)
 
     def work(self, exchange: Exchange) -> Script:
-        """Queue an accepted request, work on it, and make its calls.
+        """Queue an accepted request, process it, and make its downstream calls.
 
         Raises:
-            RequestFailed: the answer is an error.
+            RequestFailed: The response is an error.
         """
         capacity = self._application.capacity
         if capacity is not None and len(self._working) >= capacity:
             self._waiting[exchange] = None
-            exchange.waits_because(f"{self.service} is overloaded")
+            exchange.set_wait_cause(f"{self.service} is overloaded")
             yield None
         else:
             self._working[exchange] = None
-            exchange.waits_because(f"{self.service} takes too long")
-        failure = yield from self._answer(exchange)
+            exchange.set_wait_cause(f"{self.service} takes too long")
+        failure = yield from self._process_request(exchange)
         del self._working[exchange]
         if self._waiting:
             following, _ = self._waiting.popitem(last=False)
@@ -375,13 +392,15 @@ class Server:
         if failure is not None:
             raise failure
 
-    def _answer(self, exchange: Exchange) -> Generator[Duration | None, None, RequestFailed | None]:
-        application, upstream = self._application, exchange.order.upstream
+    def _process_request(
+        self, exchange: Exchange
+    ) -> Generator[Duration | None, None, RequestFailed | None]:
+        application, upstream = self._application, exchange.spec.upstream
         yield self._draws.duration(self._takes)
         quorum = application.quorum
         if quorum and not self._servers.directory.has_quorum(self.node, quorum):
             return RequestFailed(SERVER_ERROR, f"{self.service} has no quorum")
-        if exchange.order.depth >= DEEPEST_CALL:
+        if exchange.spec.depth >= MAX_CALL_DEPTH:
             return RequestFailed(SERVER_ERROR, f"the calls of {self.service} form a circle")
         calls = application.calls
         if upstream:
@@ -390,17 +409,20 @@ class Server:
             own = [call for call in calls if others.isdisjoint(call.names)]
             calls = (*own, *(call for call in application.upstreams if upstream in call.names))
         for call in calls:
-            succeeded = yield from self._call(exchange, call)
+            succeeded = yield from self._call_with_retries(exchange, call)
             if not succeeded and not call.is_optional:
                 return RequestFailed(SERVER_ERROR)
         return None
 
-    def _call(self, exchange: Exchange, call: Call) -> Generator[None, None, bool]:
+    def _call_with_retries(self, exchange: Exchange, call: Call) -> Generator[None, None, bool]:
         """Make a call for a request, with retries; return True if it succeeds."""
-        servers, origin = self._servers, exchange.order.origin
+        servers, context = self._servers, exchange.spec.context
         for attempt in range(1 + self._application.retries):
             left = exchange.deadline - servers.world.now
-            if left <= 0 or (attempt and (origin.calls >= MOST_CALLS or not servers.take_retry())):
+            if left <= 0 or (
+                attempt
+                and (context.calls >= MAX_CALLS_PER_REQUEST or not servers.try_consume_retry())
+            ):
                 break
             # A client of several hosts stays with one until it fails, and then tries that one last.
             names = sorted(call.names, key=lambda name: self._failed_at.get(name, -1))
@@ -408,7 +430,7 @@ class Server:
             for index, name in enumerate(names):
                 if servers.world.now >= exchange.deadline:
                     break
-                if self._send(exchange, call, name, len(names) - index):
+                if self._start_downstream_call(exchange, call, name, len(names) - index):
                     has_sent = True
                     yield None
                     if not exchange.calls[-1].error:
@@ -418,45 +440,48 @@ class Server:
                 break
         return False
 
-    def _send(self, exchange: Exchange, call: Call, name: str, untried: int) -> bool:
-        """Start a call to one of its names; return False if it knows no task of that name.
+    def _start_downstream_call(
+        self, exchange: Exchange, call: Call, name: str, untried: int
+    ) -> bool:
+        """Start a downstream call to `name`. Return False if the name has no known destination.
 
-        The `untried` names, this one included, get equal shares of the time to accept a connection.
+        The remaining time is divided equally among the `untried` names, including this one, as
+        their connect timeout.
         """
-        servers, origin = self._servers, exchange.order.origin
-        origin.calls += 1
-        exchange.waits_because("")
-        to = self._destination(name)
+        servers, context = self._servers, exchange.spec.context
+        context.calls += 1
+        exchange.set_wait_cause("")
+        to = self._choose_destination(name)
         if to is None:
-            exchange.calls.append(self._no_destination(name))
+            exchange.calls.append(self._build_no_destination_outcome(name))
             return False
         left = exchange.deadline - servers.world.now
-        depth, kept = exchange.order.depth + 1, self._kept if call.is_kept else None
-        order = Order(self.node, to, call.timeout or left, origin, self.service, depth, kept)
+        depth, pool = exchange.spec.depth + 1, self._connection_pool if call.is_persistent else None
+        spec = RequestSpec(self.node, to, call.timeout or left, context, self.service, depth, pool)
         if untried > 1:
-            order = order._replace(connect_timeout=left // untried)
+            spec = spec._replace(connect_timeout=left // untried)
         on_outcome = partial(self._on_call_ended, exchange)
-        exchange.open_call = Exchange(servers, order, self._entropy, on_outcome)
+        exchange.open_call = Exchange(servers, spec, self._entropy, on_outcome)
         exchange.open_call.start()
         return True
 
     def _on_call_ended(self, exchange: Exchange, outcome: Outcome) -> None:
         if self.container.running:
             exchange.open_call = None
-            if not exchange.order.origin.is_traced:
+            if not exchange.spec.context.is_traced:
                 exchange.calls.clear()
             exchange.calls.append(outcome)
             exchange.resume()
 
-    def _no_destination(self, name: str) -> Outcome:
-        callee = self._servers.service_of(Name(name, self._networks))
+    def _build_no_destination_outcome(self, name: str) -> Outcome:
+        callee = self._servers.get_service_name(Name(name, self._networks))
         return Outcome(
             self.node,
             error=SERVER_ERROR,
             cause=f"{self.service} knows no task of {name}",
             caller=self.service,
             callee=callee,
-            is_callee_down=callee in self._servers.directory.selected(name)
+            is_callee_down=callee in self._servers.directory.select_services(name)
             and self._servers.is_down(callee, Route()),
             sent=self._servers.world.now,
         )

@@ -1,7 +1,7 @@
-"""The path of a TCP connection between two nodes, and the times that Linux needs on it.
+"""Models the network path of a TCP connection between two nodes, with Linux's timing.
 
-Phases are modelled, not packets: a request or a small answer is one packet, and a large answer is a
-transfer at the rate that loss, latency and bandwidth allow.
+Phases are modelled, not packets: a request or a small response is one packet, and a large response
+is a transfer at the rate that loss, latency and bandwidth allow.
 
 Simplified: transfers don't share a link's bandwidth. The source of every connection is its node's
 own address on the network, as it is behind a virtual IP or the routing mesh.
@@ -22,34 +22,34 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
 from simswarm.worlds.sim.traffic.requests import Route
-from simswarm.worlds.sim.traffic.routing import find_peer
+from simswarm.worlds.sim.traffic.routing import find_node_by_address
 from simswarm.worlds.sim.world import World
 
-FIRST_WINDOW = 10
-"""The number of packets that a sender sends before it waits for an acknowledgement."""
+INITIAL_WINDOW = 10
+"""TCP's initial congestion window, in packets."""
 HEADER_BYTES = 40 + 50
 """The headers of TCP and IP, and those that VXLAN adds."""
 
 
-def timeouts(first: Duration) -> Iterator[Duration]:
-    """Yield the times between the attempts to send one packet, without end."""
+def generate_backoff_timeouts(first: Duration) -> Iterator[Duration]:
+    """Yield an endless series of retransmission timeouts, with exponential backoff."""
     timeout = first
     while True:
         yield timeout
         timeout = min(2 * timeout, RTO_MAX)
 
 
-def data_timeouts(round_trip: Duration) -> Iterator[Duration]:
+def generate_data_timeouts(round_trip: Duration) -> Iterator[Duration]:
     """Yield the times between the attempts to send data: 0.2, 0.2, 0.4, 0.8 … s on a fast link.
 
     The first is the tail loss probe (RFC 8985), after which the retransmission timer restarts.
     """
     yield RTO + round_trip
-    yield from timeouts(RTO + round_trip)
+    yield from generate_backoff_timeouts(RTO + round_trip)
 
 
-def tables_of(host: Host) -> NodeNetworks | None:
-    """Return a node's tables; None if it is down or in no swarm."""
+def get_routing_tables(host: Host) -> NodeNetworks | None:
+    """Return a node's routing tables, or None if the node is down or not in a swarm."""
     return host.node.lifecycle.networks if isinstance(host.node, Node) else None
 
 
@@ -58,94 +58,96 @@ def is_blocked(link: Link) -> bool:
     return link.cut or link.holds or link.loss >= MILLION
 
 
-def entry_obstacle(host: Host) -> str:
-    """Return why a node doesn't react to a request that starts there; empty if it does."""
+def find_entry_failure_cause(host: Host) -> str:
+    """Return the reason why an entry node can't handle requests, or an empty string if it can."""
     if not host.port.powered:
         return f"{host.name} is down"
     return f"{host.name} is frozen" if host.paused else ""
 
 
 class Path:
-    """The way from the entry node to the node of a route's address, and back.
+    """The network path between the entry node and the server's node, in both directions.
 
-    The methods named `…_obstacle` return why the next packet is lost, or an empty text.
+    The methods named `…_obstacle` return the reason why the next packet is lost, or an empty string
+    if it gets through.
     """
 
-    __slots__ = ("_back", "_entry", "_neighbours", "_target", "_there", "route", "tables")
+    __slots__ = ("_back", "_entry", "_forward", "_neighbours", "_target", "route", "tables")
 
     def __init__(
         self, world: World, entry: str, tables: NodeNetworks, route: Route, neighbours: set[str]
     ) -> None:
-        """`neighbours`: the addresses in the ARP cache of the container at the route's end."""
+        """Create a path. `neighbours` is the ARP cache of the container at the end of the route."""
         self.route, self._neighbours = route, neighbours
         self.tables = tables
-        """Those of the entry node, which gets new ones when it restarts."""
+        """The entry node's routing tables. A restart of the node replaces them with a new object.
+        """
         self._entry, self._target = world.hosts[entry], world.hosts[route.node]
-        self._there = world.overlay_link(entry, route.node)
+        self._forward = world.overlay_link(entry, route.node)
         self._back = world.overlay_link(route.node, entry)
 
-    def forward_obstacle(self) -> str:
-        """Try to send a packet to the server."""
+    def find_forward_loss_cause(self) -> str:
+        """Return the reason why a packet to the server is lost, or an empty string."""
         route, entry = self.route, self._entry.name
-        if obstacle := self._node_obstacle():
+        if obstacle := self._find_node_failure():
             return obstacle
-        is_remote = route.node != entry and self.tables.is_on(route.network)
-        if is_remote and not find_peer(entry, self.tables, route.network, route.address):
+        is_remote = route.node != entry and self.tables.is_attached_to(route.network)
+        if is_remote and not find_node_by_address(entry, self.tables, route.network, route.address):
             return f"{entry} no longer knows the node of {route.address}"
-        return _link_obstacle(self._there)
+        return _find_link_loss_cause(self._forward)
 
-    def backward_obstacle(self, packet_size: int = 0) -> str:
-        """Try to send a packet of this many bytes to the caller."""
-        if obstacle := self._node_obstacle() or self._missing_peer():
+    def find_backward_loss_cause(self, packet_size: int = 0) -> str:
+        """Return the reason why a packet of this size to the caller is lost, or an empty string."""
+        if obstacle := self._find_node_failure() or self._find_missing_return_route():
             return obstacle
         if 0 < self._back.mtu < packet_size:
             mtu = self._back.mtu
             return f"the answer had packets of {packet_size} bytes, and the link's MTU was {mtu}"
-        return _link_obstacle(self._back)
+        return _find_link_loss_cause(self._back)
 
-    def transfer_obstacle(self) -> str:
+    def find_transfer_stall_cause(self) -> str:
         """Return why a transfer stalls. Random losses only slow it down: see `rate`."""
-        if obstacle := self._node_obstacle() or self._missing_peer():
+        if obstacle := self._find_node_failure() or self._find_missing_return_route():
             return obstacle
-        blocked = [link for link in (self._back, self._there) if is_blocked(link)]
-        return _link_obstacle(blocked[0]) if blocked else ""
+        blocked = [link for link in (self._back, self._forward) if is_blocked(link)]
+        return _find_link_loss_cause(blocked[0]) if blocked else ""
 
-    def _node_obstacle(self) -> str:
+    def _find_node_failure(self) -> str:
         if not self._target.port.powered:
             return f"{self._target.name} is down"
-        if tables_of(self._entry) not in (None, self.tables):
+        if get_routing_tables(self._entry) not in (None, self.tables):
             return f"{self._entry.name} went down"
-        return entry_obstacle(self._entry)
+        return find_entry_failure_cause(self._entry)
 
-    def _missing_peer(self) -> str:
+    def _find_missing_return_route(self) -> str:
         """Look up the caller's address in the tables of the server's node.
 
-        Only a container's first answer to a caller needs them. Then its ARP cache has the caller,
+        Only a container's first response to a caller needs them. Then its ARP cache has the caller,
         and VXLAN learns the caller's node from the packets that arrive.
         """
         entry, target, network = self._entry.name, self._target.name, self.route.network
         if entry == target:
             return ""
-        address, tables = self.tables.own_address(network), tables_of(self._target)
+        address, tables = self.tables.get_source_address(network), get_routing_tables(self._target)
         # Without dockerd the kernel keeps the entries that it has.
         if not address or tables is None:
             return ""
-        node = find_peer(target, tables, network, address)
+        node = find_node_by_address(target, tables, network, address)
         if node == entry or (not node and address in self._neighbours):
             self._neighbours.add(address)
             return ""
         return f"{target} doesn't know the way back to {entry}"
 
-    def forward_delay(self) -> Duration:
-        """Draw the time that a packet needs to the server."""
-        return self._there.delay()
+    def draw_forward_delay(self) -> Duration:
+        """Draw the latency of a packet to the server."""
+        return self._forward.delay()
 
-    def backward_delay(self) -> Duration:
-        """Draw the time that a packet needs to the caller."""
+    def draw_backward_delay(self) -> Duration:
+        """Draw the latency of a packet to the caller."""
         return self._back.delay()
 
-    def sending_time(self, size: int) -> Duration:
-        """Return the time that the bandwidth needs for `size` bytes of an answer."""
+    def compute_transmission_time(self, size: int) -> Duration:
+        """Return the time to transmit `size` bytes of a response at the link's bandwidth."""
         bandwidth = self._back.bandwidth
         return size * SECOND // bandwidth if bandwidth else 0
 
@@ -170,9 +172,9 @@ class Path:
         return max(1, min(limits))
 
 
-def _link_obstacle(link: Link) -> str:
+def _find_link_loss_cause(link: Link) -> str:
     if is_blocked(link):
         return f"no packets pass from {link.source} to {link.target}"
-    if link.loss and link.loses():
+    if link.loss and link.draw_packet_loss():
         return f"the link from {link.source} to {link.target} loses packets"
     return ""

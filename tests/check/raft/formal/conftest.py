@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.check.raft.formal.tla import Event, module
+from simswarm.check.raft.formal.tla import Event, format_module
 
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 Verdict = tuple[bool, str]
@@ -59,7 +59,7 @@ def judge(tlc: Callable[[Path], Verdict], tmp_path: Path) -> Callable[[Sequence[
         for name in SPECIFICATION:
             text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
             (tmp_path / name).write_text(text)
-        (tmp_path / "RunTrace.tla").write_text(module(events, ("m1", "m2", "m3"), "a test"))
+        (tmp_path / "RunTrace.tla").write_text(format_module(events, ("m1", "m2", "m3"), "a test"))
         return tlc(tmp_path)
 
     return check

@@ -1,4 +1,4 @@
-"""TLC accepts the traces of managers, and refuses steps that Raft doesn't have."""
+"""TLC accepts the traces of managers, and refuses steps that the Raft specification forbids."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from simswarm.check.raft.formal.tla import Contents, Event
+from simswarm.check.raft.formal.tla import EntryPayloadIds, Event
 from simswarm.cli.app import app
-from simswarm.runner.formal import traced
+from simswarm.runner.formal import record_raft_events
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
@@ -77,7 +77,7 @@ def events_of(name: str) -> tuple[Event, ...]:
     text = HEAD + RUNS[name]
     if name == "snapshots":
         text = text.replace("workers: 1}", f"workers: 1, {TINY}}}")
-    return tuple(traced(load_scenario(text)).events)
+    return tuple(record_raft_events(load_scenario(text)).events)
 
 
 def shortened(events: Sequence[Event]) -> list[int]:
@@ -118,24 +118,24 @@ def test_observing_changes_nothing() -> None:
     from simswarm.runner.runner import play
 
     scenario = load_scenario(HEAD + RUNS["crashes"])
-    assert traced(scenario).digest == play(scenario).digest
+    assert record_raft_events(scenario).digest == play(scenario).digest
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [3, 4])
 def test_runs_with_random_faults_follow_the_specification(seed: int, judge: Judge) -> None:
     text = (HEAD + ANYTHING).replace("workers: 1}", f"workers: 1, {TINY}}}")
-    accepted, said = judge(traced(load_scenario(text, {"seed": seed})).events)
+    accepted, said = judge(record_raft_events(load_scenario(text, {"seed": seed})).events)
     assert accepted, said[-3000:]
 
 
 def test_events_outside_the_specification_are_refused() -> None:
     lost = "  - {at: 5s, crash: {target: w1, lose: disk}, for: 2s}\n"
-    assert traced(load_scenario(HEAD + lost)).events
-    contents = Contents()
-    assert contents.head(Entry(1, 2, b"x")) == (1, 1)
+    assert record_raft_events(load_scenario(HEAD + lost)).events
+    contents = EntryPayloadIds()
+    assert contents.encode_entry(Entry(1, 2, b"x")) == (1, 1)
     with pytest.raises(Unsupported, match="the managers changed"):
-        contents.head(Entry(1, 3, b"y", EntryKind.CONFIG))
+        contents.encode_entry(Entry(1, 3, b"y", EntryKind.CONFIG))
 
 
 def test_trace_writes_a_bundle_as_modules(tmp_path: Path) -> None:
@@ -228,7 +228,7 @@ def forgotten_promise(events: list[Event]) -> int:
         *map(slow, (another_vote, early_commit, second_leader, forgotten_promise)),
     ],
 )
-def test_a_changed_event_is_refused_at_its_place(
+def test_a_changed_event_is_refused_at_its_location(
     lie: Callable[[list[Event]], int], judge: Judge
 ) -> None:
     events = list(events_of(SHORT))

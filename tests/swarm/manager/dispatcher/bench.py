@@ -1,4 +1,4 @@
-"""A dispatcher on a bench: a store whose proposals commit when told, timers fired by hand."""
+"""A test harness for the dispatcher, in which the test commits proposals and fires timers."""
 
 from __future__ import annotations
 

@@ -27,8 +27,8 @@ def a_user(id, state, *secrets, configs=()):
     task = a_task(id, "w1", state)
     container = replace(
         task.spec.container,
-        secrets=tuple(Reference(one, f"n{one}", one) for one in secrets),
-        configs=tuple(Reference(one, f"n{one}", one) for one in configs),
+        secrets=tuple(Reference(secret, f"n{secret}", secret) for secret in secrets),
+        configs=tuple(Reference(config, f"n{config}", config) for config in configs),
     )
     return replace(task, spec=replace(task.spec, container=container))
 
@@ -45,37 +45,40 @@ def test_dis09_secrets_and_configs_come_before_the_task_that_needs_them():
     stream = a_stream(config)
     task = a_user("t1", TaskState.ASSIGNED, "s1", configs=("c1",))
     assert stream.put(task)
-    assert stream.message().changes == (
+    assert stream.build_message().changes == (
         AssignSecretOrConfig(SECRETS["s1"]),
         AssignSecretOrConfig(config),
         AssignTask(task),
     )
 
 
-def test_a_secret_that_is_not_there_is_left_out():
+def test_a_missing_secret_is_left_out():
     stream = a_stream()
     task = a_user("t1", TaskState.ASSIGNED, "nosuch")
     stream.put(task)
-    assert stream.message().changes == (AssignTask(task),)
+    assert stream.build_message().changes == (AssignTask(task),)
 
 
-def test_dis11_the_last_user_that_ends_takes_the_secret_along():
+def test_dis11_a_secret_is_removed_when_its_last_task_ends():
     stream = a_stream()
     stream.put(a_user("t1", TaskState.RUNNING, "s1"))
     stream.put(a_user("t2", TaskState.RUNNING, "s1"))
-    stream.message()
+    stream.build_message()
     assert not stream.put(a_user("t1", TaskState.FAILED, "s1"))
     assert stream.put(a_user("t2", TaskState.FAILED, "s1"))
-    assert stream.message().changes == (ReleaseSecretOrConfig("secret", "s1"),)
+    assert stream.build_message().changes == (ReleaseSecretOrConfig("secret", "s1"),)
 
 
 def test_dis10_a_further_task_brings_only_what_was_not_sent_before():
     stream = a_stream()
     stream.put(a_user("t1", TaskState.ASSIGNED, "s1"))
-    stream.message()
+    stream.build_message()
     second = a_user("t2", TaskState.ASSIGNED, "s1", "s2")
     stream.put(second)
-    assert stream.message().changes == (AssignSecretOrConfig(SECRETS["s2"]), AssignTask(second))
+    assert stream.build_message().changes == (
+        AssignSecretOrConfig(SECRETS["s2"]),
+        AssignTask(second),
+    )
 
 
 def test_dis11_a_secret_that_is_changed_or_deleted_is_not_sent_again():
@@ -104,11 +107,11 @@ class Gone(Value, frozen=True):
         tx.delete(Secret, self.id)
 
 
-def test_dis09_what_has_ended_already_brings_nothing():
+def test_dis09_a_finished_task_brings_no_dependencies():
     stream = a_stream()
     task = a_user("t1", TaskState.FAILED, "s1")
     stream.put(task)
-    assert stream.message().changes == (AssignTask(task),)
+    assert stream.build_message().changes == (AssignTask(task),)
 
 
 STATES = [state for state in TaskState if state >= TaskState.ASSIGNED]
@@ -124,13 +127,13 @@ STATES = [state for state in TaskState if state >= TaskState.ASSIGNED]
         max_size=40,
     )
 )
-def test_after_every_message_a_node_holds_what_its_live_tasks_need(steps):
+def test_after_every_message_a_node_has_the_dependencies_of_its_live_tasks(steps):
     """Model: what a node has after all messages, against the tasks that it was sent."""
     wants = {"t1": ("s1", "s2"), "t2": ("s2",), "t3": ("s3", "s1")}
     stream = a_stream()
     store: dict[str, TaskState] = {}
     held: dict[str, Secret] = {}
-    stream.message()
+    stream.build_message()
     for id, state, send in steps:
         if state is None:
             if store.pop(id, None) is not None:
@@ -140,7 +143,7 @@ def test_after_every_message_a_node_holds_what_its_live_tasks_need(steps):
             stream.put(a_user(id, state, *wants[id]))
         if not send:
             continue
-        for change in stream.message().changes:
+        for change in stream.build_message().changes:
             match change:
                 case AssignSecretOrConfig(item):
                     held[item.id] = item

@@ -1,4 +1,4 @@
-"""Assignments: the complete set, batches of changes, and what is not worth sending."""
+"""Assignments: the complete set, batches of changes, and changes that are not sent."""
 
 from __future__ import annotations
 
@@ -152,7 +152,7 @@ def test_opening_again_starts_from_a_complete_set():
         max_size=40,
     )
 )
-def test_agent_that_applies_every_message_knows_what_the_store_holds(steps):
+def test_agent_that_applies_every_message_matches_the_store(steps):
     """Model: an agent's set after all messages, against the tasks at ASSIGNED or beyond."""
     stream = AssignmentStream("s", Tables(), "id-w1")
     store: dict[str, object] = {}
@@ -169,7 +169,7 @@ def test_agent_that_applies_every_message_knows_what_the_store_holds(steps):
             stream.put(store[id])
         stream.check_invariants()
         if send and (stream.modifications or not expected):
-            message = stream.message()
+            message = stream.build_message()
             assert message.applies_to == expected
             expected = message.results_in
             for change in message.changes:
@@ -177,7 +177,7 @@ def test_agent_that_applies_every_message_knows_what_the_store_holds(steps):
                     agent[change.task.id] = change.task
                 else:
                     agent.pop(change.task_id, None)
-    for change in stream.message().changes:
+    for change in stream.build_message().changes:
         if isinstance(change, AssignTask):
             agent[change.task.id] = change.task
         else:

@@ -1,4 +1,4 @@
-"""Sessions, heartbeats and what becomes of silent nodes, on a bench with hand-fired timers."""
+"""The dispatcher's sessions, heartbeats and handling of silent nodes, with manual timers."""
 
 from __future__ import annotations
 
@@ -165,7 +165,7 @@ def test_node_deleted_while_its_registration_waits_is_refused():
 
 
 @pytest.mark.parametrize("identity", [Identity(""), Identity("w2"), Identity("w1", "id-w2")])
-def test_dis03_dis20_caller_who_does_not_own_the_node_is_denied(identity):
+def test_dis03_dis20_caller_that_does_not_own_the_node_is_denied(identity):
     bench = Bench(a_node("w1"), a_node("w2"))
     message = OpenSession("id-w1", "", describe("w1"))
     bench.dispatcher.receive(Route("w1"), identity, message)
@@ -174,7 +174,7 @@ def test_dis03_dis20_caller_who_does_not_own_the_node_is_denied(identity):
 
 
 @pytest.mark.parametrize("identity", [Identity(""), Identity("w2", "id-w2")])
-def test_dis05_dis17_dis19_session_of_another_node_can_not_be_used(identity):
+def test_dis05_dis17_dis19_session_of_another_node_cannot_be_used(identity):
     bench = Bench(a_node("w1"), a_node("w2"), a_task("t1", "w1"))
     session = bench.register("w1")
     messages = (
@@ -190,14 +190,14 @@ def test_dis05_dis17_dis19_session_of_another_node_can_not_be_used(identity):
     assert refused[2].request == 3
 
 
-def test_answers_take_the_way_the_request_came():
+def test_responses_take_the_route_of_the_request():
     bench = Bench(a_node("w1"))
     session = bench.register("w1", via="m2")
     bench.beat("w1", session)
     assert bench.take(HeartbeatReply, "w1")
 
 
-def test_what_comes_on_an_old_way_changes_nothing():
+def test_messages_on_an_old_route_change_nothing():
     bench = Bench(a_node("w1"), a_task("t1", "w1"))
     session = bench.register("w1", via="m2")
     bench.register("w1", session, via="m3")
@@ -209,7 +209,7 @@ def test_what_comes_on_an_old_way_changes_nothing():
     assert bench.take(HeartbeatReply, "w1")
 
 
-def test_a_session_that_an_old_request_led_astray_is_opened_again():
+def test_a_session_that_an_old_request_misrouted_is_reopened():
     bench = Bench(a_node("w1"))
     session = bench.register("w1", via="m2")
     bench.register("w1", session, via="m3")
@@ -305,7 +305,7 @@ def test_node_whose_registration_waits_for_a_commit_is_not_declared_down():
     assert bench.take(SessionMessage, "w1")[-1].session_id == session
 
 
-def test_orphaning_is_called_off_when_the_node_comes_back():
+def test_orphaning_is_cancelled_when_the_node_comes_back():
     bench = Bench(a_node("w1"), a_task("t1", "w1", TaskState.RUNNING))
     bench.register("w1")
     bench.run(17 * SECOND)
@@ -333,7 +333,7 @@ def test_only_tasks_that_may_have_made_progress_are_orphaned():
 # ── session messages ─────────────────────────────────────────────────────────────────────────
 
 
-def test_dis21_change_of_the_own_node_object_is_told():
+def test_dis21_change_of_the_own_node_object_is_sent():
     bench = Bench(a_node("w1"), a_node("w2"))
     session = bench.register("w1")
     bench.register("w2")
@@ -345,21 +345,21 @@ def test_dis21_change_of_the_own_node_object_is_told():
     assert message == SessionMessage(session, bench.node("w1"), bench.managers)
 
 
-def test_dis21_changed_managers_list_is_told_to_everybody_once():
+def test_dis21_changed_manager_list_is_sent_to_every_node_once():
     bench = Bench(a_node("w1"), a_node("w2"), a_node("w3"))
     bench.register("w1")
     bench.register("w2")
     bench.take()
     bench.managers = (*bench.managers, ("m3", 10))
-    bench.dispatcher.managers_changed()
-    bench.dispatcher.managers_changed()
+    bench.dispatcher.on_managers_changed()
+    bench.dispatcher.on_managers_changed()
     bench.drain()
     told = bench.take(SessionMessage)
     assert [message.node.id for message in told] == ["id-w1", "id-w2"]
     assert all(message.managers == bench.managers for message in told)
 
 
-def test_removed_node_still_hears_what_becomes_of_its_tasks():
+def test_removed_node_still_receives_updates_of_its_tasks():
     bench = Bench(a_node("w1"), a_task("t1", "w1"))
     bench.open_assignments("w1", bench.register("w1"))
     bench.take()
@@ -388,11 +388,11 @@ def test_lost_leadership_ends_sessions_and_leaves_no_timer():
     assert bench.timers == {}
 
 
-def test_session_on_a_broken_way_is_refused_until_opened_again():
+def test_session_on_a_broken_route_is_refused_until_opened_again():
     bench = Bench(a_node("w1"), a_node("w2"))
     one, two = bench.register("w1", via="m2"), bench.register("w2")
     bench.open_assignments("w1", one, via="m2")
-    bench.dispatcher.peer_lost("m2")
+    bench.dispatcher.on_peer_lost("m2")
     bench.drain()
     bench.take()
     bench.beat("w1", one)

@@ -1,4 +1,4 @@
-"""Reports of agents: taken at once, written in batches, never lowering a state."""
+"""Status reports are accepted at once, written in batches, and never lower a task's state."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def writes(bench: Bench) -> list[int]:
     return [changes for name, changes in bench.committer.log if name == "dispatcher.update"]
 
 
-def test_dis18_report_is_accepted_at_once_and_written_with_the_next_beat():
+def test_dis18_report_is_accepted_at_once_and_written_with_the_next_flush():
     bench, session = opened(a_task("t1", "w1"))
     report(bench, session, ("t1", status(TaskState.RUNNING, "started")), request=9)
     assert bench.take() == [TaskStatusAccepted(session, 9)]
@@ -96,7 +96,7 @@ def test_identical_report_writes_nothing():
     assert bench.task("t1").meta.version == version
 
 
-def test_reports_within_one_beat_are_one_write_and_the_last_wins():
+def test_reports_within_one_flush_interval_are_one_write_and_the_last_wins():
     bench, session = opened(a_task("t1", "w1"), a_task("t2", "w1"))
     before = len(writes(bench))
     for state in (TaskState.ACCEPTED, TaskState.PREPARING):
@@ -115,7 +115,7 @@ def test_flush_is_split_into_writes_of_200():
     assert writes(bench)[before:] == [200, 200, 50]
 
 
-def test_next_flush_waits_for_the_one_under_way():
+def test_next_flush_waits_for_the_one_in_flight():
     bench, session = opened(a_task("t1", "w1"))
     bench.committer.holding = True
     report(bench, session, ("t1", status(TaskState.ACCEPTED)))
@@ -131,7 +131,7 @@ def test_next_flush_waits_for_the_one_under_way():
     assert bench.task("t1").status.state == TaskState.RUNNING
 
 
-def test_beat_runs_only_while_something_waits():
+def test_flush_timer_runs_only_while_reports_are_pending():
     bench, session = opened(a_task("t1", "w1"))
     assert "updates" not in bench.timers
     report(bench, session, ("t1", status(TaskState.RUNNING)))
@@ -140,7 +140,7 @@ def test_beat_runs_only_while_something_waits():
     assert "updates" not in bench.timers
 
 
-def test_lost_leadership_drops_what_waits():
+def test_lost_leadership_drops_pending_reports():
     bench, session = opened(a_task("t1", "w1"))
     report(bench, session, ("t1", status(TaskState.RUNNING)))
     bench.lose_leadership(NotLeader("lost"))

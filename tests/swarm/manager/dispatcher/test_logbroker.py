@@ -1,4 +1,4 @@
-"""The log broker: who is asked for logs, what reaches the client, and how it ends.
+"""The log broker: subscriptions of nodes, delivery to the client, and the end of a stream.
 
 A client of this manager is `CallerRef(1)`, one that reads through m2 is `CallerRef(1, "m2")`.
 """
@@ -42,7 +42,7 @@ class Swarm(Bench):
         self.end: Result | None = None
         self.take()
 
-    def answer(self, ticket: CallerRef, result: Result) -> None:
+    def respond(self, ticket: CallerRef, result: Result) -> None:
         assert self.end is None, "an answer after the last"
         self.end = result
 
@@ -85,7 +85,7 @@ def test_agt11_only_nodes_with_tasks_of_the_service_are_asked_for_logs():
     assert swarm.read == [LogLines()], "the subscription stands"
 
 
-def test_agt11_logs_end_when_every_node_has_said_all():
+def test_agt11_logs_end_when_every_node_has_finished():
     swarm = Swarm(running("t1", "w1"), running("t2", "w2"))
     id = swarm.subscribe()["w1"].id
     swarm.publish("w1", id, "t1", HELLO)
@@ -100,7 +100,7 @@ def test_agt11_logs_end_when_every_node_has_said_all():
     ]
 
 
-def test_logs_of_nothing_end_at_once():
+def test_logs_without_matching_tasks_end_at_once():
     swarm = Swarm(a_task("t1", "w1", TaskState.STARTING))
     assert swarm.subscribe() == {}
     assert swarm.end == LogsEnded()
@@ -116,18 +116,18 @@ def test_agt11_a_task_without_a_node_is_named_at_the_end():
     )
 
 
-def test_agt11_nodes_that_are_away_or_go_are_named_at_the_end():
+def test_agt11_absent_or_departing_nodes_are_named_at_the_end():
     swarm = Swarm(a_node("w4"), running("t1", "w1"), running("t2", "w4"))
     id = swarm.subscribe()["w1"].id
     swarm.publish("w1", id, "t1", HELLO)
-    swarm.dispatcher.peer_lost("w1")
+    swarm.dispatcher.on_peer_lost("w1")
     assert isinstance(swarm.end, CallFailed)
     assert swarm.end.message.endswith(
         "reasons: node id-w4 is not available, node id-w1 disconnected unexpectedly"
     )
 
 
-def test_agt11_whoever_gets_a_followed_task_later_is_asked_then():
+def test_agt11_a_node_that_gets_a_followed_task_later_is_subscribed_then():
     swarm = Swarm(running("t1", "w1"), a_task("t2", "", TaskState.PENDING))
     id = swarm.subscribe(options=FOLLOW)["w1"].id
     swarm.put(a_task("t2", "w2"))
@@ -138,7 +138,7 @@ def test_agt11_whoever_gets_a_followed_task_later_is_asked_then():
     assert swarm.end is None, "following never ends by itself"
 
 
-def test_agt11_nobody_is_asked_for_logs_that_nobody_reads():
+def test_agt11_no_node_is_asked_for_logs_without_a_reader():
     swarm = Swarm(running("t1", "w1"))
     swarm.subscribe(options=FOLLOW)
     assert len(swarm.store.watchers) == 2
@@ -150,11 +150,11 @@ def test_agt11_nobody_is_asked_for_logs_that_nobody_reads():
     assert swarm.asked() == {}
 
 
-def test_who_comes_back_is_asked_for_what_it_has_printed_since():
+def test_a_returning_node_is_asked_for_the_lines_since_it_left():
     swarm = Swarm(running("t1", "w1"))
     id = swarm.subscribe(options=LogOptions(follow=True, tail=10))["w1"].id
     swarm.publish("w1", id, "t1", HELLO)
-    swarm.dispatcher.peer_lost("w1")
+    swarm.dispatcher.on_peer_lost("w1")
     swarm.run(SECOND)
     swarm.receive("w1", OpenSession("id-w1", "", describe("w1")))
     swarm.run(SECOND)
@@ -162,7 +162,7 @@ def test_who_comes_back_is_asked_for_what_it_has_printed_since():
     assert again.options == LogOptions(follow=True, tail=None, since=HELLO[-1].at + 1)
 
 
-def test_a_node_says_nothing_in_the_name_of_another():
+def test_a_node_cannot_publish_logs_as_another_node():
     swarm = Swarm(running("t1", "w1"), running("t2", "w2"))
     id = swarm.subscribe()["w1"].id
     swarm.publish("w1", id, "t2", HELLO)
@@ -173,7 +173,7 @@ def test_a_node_says_nothing_in_the_name_of_another():
 
 
 @pytest.mark.parametrize("at", [-1, 2**64 - 1])
-def test_lines_of_impossible_moments_go_nowhere(at):
+def test_lines_with_invalid_timestamps_are_dropped(at):
     swarm = Swarm(running("t1", "w1"))
     id = swarm.subscribe(options=FOLLOW)["w1"].id
     swarm.publish("w1", id, "t1", (LogLine(at, "hello"),))
@@ -187,15 +187,15 @@ def test_logs_end_with_the_leadership():
     assert swarm.end == CallFailed("canceled", "context canceled")
 
 
-def test_who_reads_through_a_manager_that_is_gone_is_forgotten():
+def test_a_client_of_a_lost_manager_is_unsubscribed():
     swarm = Swarm(running("t1", "w1"))
     swarm.subscribe(options=FOLLOW, ticket=CallerRef(1, "m2"))
-    swarm.dispatcher.peer_lost("m2")
+    swarm.dispatcher.on_peer_lost("m2")
     swarm.drain()
     assert swarm.take(Unsubscribe, "w1") != []
     assert swarm.end is None, "nobody is there to be told"
 
 
-def test_logs_of_nobody_are_refused():
+def test_a_request_without_a_selector_is_refused():
     with pytest.raises(InvalidSpec, match="log selector must not be empty"):
         Swarm().subscribe(LogSelector())

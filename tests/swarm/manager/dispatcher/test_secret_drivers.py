@@ -1,4 +1,4 @@
-"""Secrets that a driver provides: what swarmkit's TestAssignmentsSecretDriver asserts, and when."""
+"""Secrets from a driver: the rules of swarmkit's TestAssignmentsSecretDriver, and their timing."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_dis14_a_driver_is_asked_for_every_task():
     assert sent(bench) == ["s1=battery", "t2"]
 
 
-def test_dis14_a_payload_that_is_not_to_be_used_again_is_one_tasks_own():
+def test_dis14_a_do_not_reuse_payload_belongs_to_one_task():
     bench = opened(a_user("t1", ASSIGNED, "s1"), a_user("t2", ASSIGNED, "s1"))
     answer(bench, provided(b"a", reusable=False))
     assert sent(bench) == []
@@ -84,13 +84,13 @@ def test_dis14_a_payload_that_is_not_to_be_used_again_is_one_tasks_own():
 
 
 @pytest.mark.parametrize("outcome", [Failed("no"), provided(b""), provided(bytes(500 * 1024))])
-def test_dis14_what_a_driver_does_not_provide_is_left_out(outcome):
+def test_dis14_a_secret_that_the_driver_does_not_provide_is_left_out(outcome):
     bench = opened(a_user("t1", ASSIGNED, "s1"))
     answer(bench, outcome)
     assert sent(bench) == ["t1"]
 
 
-def test_who_ended_while_the_driver_worked_gets_nothing():
+def test_a_task_that_ended_during_the_driver_call_gets_no_secret():
     bench = opened(a_user("t1", PENDING, "s1"))
     bench.take()
     bench.put(a_user("t1", ASSIGNED, "s1"))
@@ -100,7 +100,7 @@ def test_who_ended_while_the_driver_worked_gets_nothing():
     assert "s1=horse" not in sent(bench)
 
 
-def test_an_answer_for_an_earlier_session_changes_nothing():
+def test_a_response_for_an_earlier_session_changes_nothing():
     bench = opened(a_user("t1", ASSIGNED, "s1"))
     bench.open_assignments("w1", bench.register("w1"))
     assert len(bench.commands) == 2
@@ -110,7 +110,7 @@ def test_an_answer_for_an_earlier_session_changes_nothing():
     assert sent(bench) == ["s1=new", "t1"]
 
 
-def test_a_leader_that_is_none_any_more_gives_up_asking():
+def test_a_former_leader_abandons_its_driver_calls():
     bench = opened(a_user("t1", ASSIGNED, "s1"))
     bench.lose_leadership(Unavailable("lost"))
     assert bench.commands == {}

@@ -1,4 +1,4 @@
-"""Cluster volumes that nodes are sent, and let go of."""
+"""The dispatcher assigns cluster volumes to nodes, and records their release."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_dis15_a_volume_is_sent_once_it_is_published_there():
     assert changes(bench) == [GOING]
 
 
-def test_dis15_a_node_that_comes_back_is_told_of_its_volumes_again():
+def test_dis15_a_node_that_comes_back_is_sent_its_volumes_again():
     assert changes(opened(volume(PUBLISHED))[0]) == [HERE]
     assert changes(opened(volume(TO_RELEASE))[0]) == [GOING]
     assert changes(opened(volume(RELEASED))[0]) == []
@@ -79,7 +79,7 @@ def test_dis16_a_volumes_secrets_travel_with_it():
     assert changes(bench) == [ReleaseSecretOrConfig("secret", "s1")]
 
 
-def test_a_node_that_has_let_go_is_believed_once():
+def test_a_release_by_a_node_is_applied_once():
     bench, session = opened(volume(TO_RELEASE))
     for state, after in ((TO_RELEASE, RELEASED), (PENDING, PENDING)):
         bench.put(volume(state))

@@ -1,4 +1,4 @@
-"""A bench for control loops, with shorthands for tests."""
+"""A test harness for control loops, with helper functions."""
 
 from __future__ import annotations
 

@@ -14,8 +14,8 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.model.networks import (
     VXLAN_IDS,
-    AddressPlan,
     Driver,
+    IpamConfig,
     NetworkReference,
     NetworkSpec,
     Subnet,
@@ -27,11 +27,11 @@ from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service
 
 NEW, PENDING, RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.RUNNING
 INGRESS = Network("ingress", NetworkSpec("ingress", ingress=True))
-SMALL = AddressPlan(subnets=(Subnet("10.9.0.0/29"),))
+SMALL = IpamConfig(subnets=(Subnet("10.9.0.0/29"),))
 """Addresses .1 to .6, of which the gateway has the first."""
 
 
-def network(id: str, plan: AddressPlan | None = None, driver: str = "overlay") -> Network:
+def network(id: str, plan: IpamConfig | None = None, driver: str = "overlay") -> Network:
     return Network(id, NetworkSpec(id, Driver(driver), addresses=plan))
 
 
@@ -87,7 +87,7 @@ def end(bench: Bench, id: str) -> None:
     bench.put(replace(old, status=replace(old.status, state=TaskState.SHUTDOWN)))
 
 
-def test_alc01_networks_services_and_tasks_get_what_they_need():
+def test_alc01_networks_services_and_tasks_get_their_allocations():
     web = on("web", "front", ports=(Port(80),))
     bench = started(INGRESS, network("front"), web, task("t1", web))
     front = bench.store.get(Network, "front")
@@ -102,7 +102,7 @@ def test_alc01_networks_services_and_tasks_get_what_they_need():
     assert addresses(bench, "t2")["front"] == ("10.0.1.4/24",)
 
 
-def test_alc01_a_task_waits_for_its_service_and_what_is_deleted_comes_back():
+def test_alc01_a_task_waits_for_its_service_and_deleted_objects_release_addresses():
     web = on("web", "front")
     bench = started(INGRESS, web, task("t1", web))
     assert bench.task("t1").status.state == NEW
@@ -111,7 +111,7 @@ def test_alc01_a_task_waits_for_its_service_and_what_is_deleted_comes_back():
     assert bench.task("t1").status.state == PENDING
     for kind, id in ((Task, "t1"), (Service, "web"), (Network, "front")):
         bench.delete(kind, id)
-    assert allocator(bench).held == 0
+    assert allocator(bench).allocated_count == 0
 
 
 def test_a_network_that_overlaps_another_waits_until_that_is_gone():
@@ -126,7 +126,7 @@ def test_a_network_that_overlaps_another_waits_until_that_is_gone():
 
 
 @pytest.mark.parametrize("asked", ["x", "4097,", "4294967296", "9" * 5_000])
-def test_a_network_that_asks_for_no_vxlan_id_there_is_waits(asked):
+def test_a_network_that_requests_an_invalid_vxlan_id_waits(asked):
     spec = NetworkSpec("odd", Driver("overlay", ((VXLAN_IDS, asked),)))
     bench = started(INGRESS, Network("odd", spec), network("front"))
     odd, front = (bench.store.get(Network, id) for id in ("odd", "front"))
@@ -134,7 +134,7 @@ def test_a_network_that_asks_for_no_vxlan_id_there_is_waits(asked):
     assert front.state is not None
 
 
-def test_subnets_are_cut_as_the_swarm_was_told():
+def test_subnets_are_sized_as_configured():
     bench = Bench()
     told = ClusterSpec(address_pool="192.168.0.0/16", subnet_size=28)
     bench.load(replace(cluster(), spec=told), INGRESS, network("front"))
@@ -144,20 +144,20 @@ def test_subnets_are_cut_as_the_swarm_was_told():
     assert front.subnets == (Subnet("192.168.0.16/28", gateway="192.168.0.17"),)
 
 
-def test_a_large_swarm_begins_with_subnets_that_have_room_for_its_nodes():
+def test_a_large_swarm_begins_with_subnets_large_enough_for_its_nodes():
     assert (Cluster(workers=3).prefix, Cluster(workers=300).prefix) == (24, 16)
     assert Cluster(workers=300, subnet_size=20).prefix == 20
 
 
 @pytest.mark.parametrize("driver", ["bridge", "host", "macvlan", "ipvlan"])
-def test_networks_that_end_at_the_node_need_no_addresses(driver):
+def test_node_local_networks_need_no_addresses(driver):
     web = on("web", "local")
     bench = started(INGRESS, network("local", driver=driver), web, task("t1", web))
     assert addresses(bench, "t1") == {"local": ()}
     assert bench.task("t1").status.state == PENDING
 
 
-def test_alc02_alc03_no_address_is_given_twice_whoever_leads():
+def test_alc02_alc03_no_address_is_allocated_twice_across_leader_changes():
     web = on("web", "front")
     bench = started(INGRESS, network("front"), web, *(task(f"t{n}", web, n) for n in range(9)))
     before = {id: addresses(bench, id) for id in ("t0", "t8")}
@@ -177,7 +177,7 @@ def test_alc04_a_service_without_an_endpoint_spec_keeps_its_address():
     assert virtual(bench, "api") == {"front": "10.0.1.3/24"}
 
 
-def test_alc05_what_has_a_subnet_comes_before_what_has_none():
+def test_alc05_networks_with_a_subnet_are_restored_before_those_without():
     late = network("a-late")
     bench = started(INGRESS, network("front"))
     bench.stop()
@@ -191,7 +191,7 @@ def test_alc05_what_has_a_subnet_comes_before_what_has_none():
 def attached(bench: Bench, id: str) -> dict[str, tuple[str, ...]]:
     found = bench.store.get(Node, id)
     assert found is not None
-    return {one.network_id: one.addresses for one in found.attachments}
+    return {attachment.network_id: attachment.addresses for attachment in found.attachments}
 
 
 def test_alc06_a_node_is_attached_while_a_task_there_uses_the_network():
@@ -230,7 +230,7 @@ def changed(bench: Bench, id: str, *wanted: Port) -> None:
     bench.put(replace(old, spec=replace(old.spec, endpoint=EndpointSpec(ports=wanted))))
 
 
-def test_alc10_without_ports_the_ingress_address_is_given_up_and_the_next_one_is_new():
+def test_alc10_without_ports_the_ingress_address_is_released_and_the_next_one_is_new():
     bench = started(INGRESS, on("web", ports=(Port(80),)))
     assert virtual(bench, "web") == {"ingress": "10.0.0.2/24"}
     changed(bench, "web")
@@ -248,14 +248,14 @@ def test_alc11_alc13_changed_ports_are_exchanged_and_chosen_ones_stay():
     assert ports(bench, "api") == [30_001]
 
 
-def test_alc12_alc15_what_is_allocated_is_left_alone():
+def test_alc12_alc15_existing_allocations_are_left_alone():
     bench = started(INGRESS, network("front"), on("web", "front", ports=(Port(80),)))
     writes = len(bench.proposer.committed)
     lead(bench)
     assert len(bench.proposer.committed) == writes
 
 
-def test_alc14_protocols_do_not_meet_and_chosen_numbers_go_on_from_30000():
+def test_alc14_protocols_do_not_conflict_and_dynamic_ports_start_at_30000():
     bench = started(INGRESS, on("a", ports=(Port(53), Port(53, protocol="udp"))))
     assert ports(bench, "a") == [30_000, 30_000]
     bench.delete(Service, "a")
@@ -270,7 +270,7 @@ def test_alc16_changed_host_ports_are_copied():
     assert virtual(bench, "web") == {}
 
 
-def test_names_that_stand_for_tasks_take_no_address():
+def test_dns_round_robin_services_get_no_virtual_ip():
     web = on("web", "front", mode=EndpointMode.DNSRR)
     bench = started(INGRESS, network("front"), web, task("t1", web))
     assert virtual(bench, "web") == {}
@@ -331,7 +331,7 @@ def _operate(bench: Bench, operation: Any) -> None:
 
 @settings(max_examples=150)
 @given(OPERATIONS)
-def test_nothing_is_given_twice_and_everything_comes_back(operations):
+def test_nothing_is_allocated_twice_and_everything_is_released(operations):
     bench = started()
     once = Watch(AddressesAreUnique).invariant
     back = AddressesAreReleased(once)
@@ -339,14 +339,14 @@ def test_nothing_is_given_twice_and_everything_comes_back(operations):
     bench.put(INGRESS, network("front"), network("small", SMALL), node("n1"), node("n2"))
     for operation in operations:
         _operate(bench, operation)
-        held = allocator(bench).held
+        held = allocator(bench).allocated_count
         assert held is not None
-        back.compare("m1", held)
+        back.check_for_leaks("m1", held)
     assert once.violations == back.violations == []
     for kind in (Task, Service, Node, Network):
         for item in bench.store.find(kind):
             bench.delete(kind, item.id)
-    assert allocator(bench).held == 0
+    assert allocator(bench).allocated_count == 0
 
 
 class _Told:

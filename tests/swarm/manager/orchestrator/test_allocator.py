@@ -1,4 +1,4 @@
-"""The thin allocator: NEW becomes PENDING, and nothing else."""
+"""Without networks, the allocator only moves tasks from NEW to PENDING."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_other_tasks_are_left_alone(state):
     assert bench.task("t0").status == before.status
 
 
-def test_a_task_that_shall_stop_becomes_pending_all_the_same():
+def test_a_task_with_desired_state_shutdown_still_becomes_pending():
     web = service()
     bench = started(web)
     bench.put(task("t0", web, desired_state=TaskState.SHUTDOWN))

@@ -50,7 +50,7 @@ def test_enf02_when_memory_shrinks_the_task_that_no_longer_fits_is_rejected():
     assert rejected(bench) == ["t2"], "what is rejected takes nothing from what is left"
 
 
-def test_tasks_that_shall_stop_use_nothing():
+def test_tasks_with_desired_state_shutdown_reserve_nothing():
     web = service(task=spec(reservations=Resources(nano_cpus=6)))
     bench = started(
         node("n1", resources=Resources(nano_cpus=10)),
@@ -79,7 +79,7 @@ def test_paused_and_drained_nodes_are_left_alone():
         assert rejected(bench) == []
 
 
-def test_enf05_docker_20_10_rejects_a_task_whose_named_piece_is_still_there():
+def test_enf05_docker_20_10_rejects_a_task_whose_named_resource_is_still_there():
     """The test is the wrong way round there, and ends the pass over the node."""
     gpus = (GenericResource("gpu", value="a"), GenericResource("gpu", value="b"))
     wanted = Resources(generic=(GenericResource("gpu", 1),))
@@ -114,7 +114,7 @@ def test_rejections_are_written_in_batches():
     assert max(len(changes) for _, changes in bench.proposer.committed) <= 200
 
 
-def test_enf06_docker_20_10_rejects_a_task_whose_count_may_still_be_had():
+def test_enf06_docker_20_10_rejects_a_task_whose_resource_count_is_still_available():
     """Counts too are looked for the wrong way round: a shortage is what saves the task."""
     held = (GenericResource("ssd", 3),)
     web = service(task=spec(reservations=Resources(generic=held)))
@@ -141,7 +141,7 @@ def test_enf03_in_docker_20_10_completed_tasks_of_jobs_still_reserve():
     assert rejected(bench) == ["t2"]
 
 
-def test_newer_engines_ask_about_pieces_the_right_way_round():
+def test_newer_engines_check_generic_resources_correctly():
     """Since 23.0.2 a task stays while its node has its pieces; finished ones since 29.6."""
     gpu = (GenericResource("gpu", value="a"),)
     web = service(task=spec(reservations=Resources(generic=(GenericResource("gpu", count=1),))))

@@ -114,7 +114,7 @@ def test_glo07_a_node_that_is_down_loses_its_task_and_gets_one_back():
 
 
 @pytest.mark.parametrize("state", [NodeState.UNKNOWN, NodeState.DISCONNECTED])
-def test_nodes_of_unknown_fate_count(state):
+def test_nodes_with_unknown_status_get_tasks(state):
     bench = started(node("n1", state=state), everywhere())
     assert where(bench.live()) == [("web", "n1")]
 
@@ -126,7 +126,7 @@ def test_glo08_a_further_service_gets_its_task_on_every_node():
     assert len(bench.live()) == 2
 
 
-def test_glo09_tasks_of_a_removed_service_shall_go():
+def test_glo09_tasks_of_a_removed_service_are_marked_for_removal():
     bench = started(node("n1"), everywhere())
     bench.delete(Service, "web")
     assert only(bench).desired_state == REMOVE
@@ -216,7 +216,7 @@ def test_glo13_of_two_tasks_on_a_node_one_stays():
     assert sorted(t.desired_state for t in bench.tasks()) == [RUNNING, SHUTDOWN]
 
 
-def test_glo14_services_are_set_right_at_the_start_without_effects_on_each_other():
+def test_glo14_services_are_reconciled_at_the_start_without_effects_on_each_other():
     """`web` is being updated; a task of each service has failed, and `log` must not restart."""
     updating = UpdateStatus(UpdateState.UPDATING, "update in progress", START.wall)
     web = replace(everywhere(version=2), update_status=updating)

@@ -1,11 +1,11 @@
-"""Jobs: how many tasks are made, when they are replaced, and what an update does."""
+"""Jobs: the number of tasks created, their replacement, and updates."""
 
 from __future__ import annotations
 
 import pytest
 
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.orchestrator.jobs import JobsOrchestrator, to_create
+from simswarm.swarm.manager.orchestrator.jobs import JobsOrchestrator, count_tasks_to_create
 from simswarm.swarm.model.objects import JobStatus, NodeState, Service, Task, TaskState
 from simswarm.swarm.model.specs import (
     Availability,
@@ -43,7 +43,7 @@ def test_job01_a_new_job_gets_as_many_tasks_as_may_run_at_once():
     assert {(task.desired_state, task.job_iteration) for task in tasks} == {(COMPLETE, 0)}
 
 
-def test_job02_job05_job17_what_completes_makes_room_until_all_is_done():
+def test_job02_job05_job17_completed_tasks_free_capacity_until_the_job_is_done():
     bench = started(job(ReplicatedJob(2, 5)))
     for _ in range(10):
         for one in wanted(bench):
@@ -55,7 +55,7 @@ def test_job02_job05_job17_what_completes_makes_room_until_all_is_done():
     assert all(task.status.state == COMPLETE for task in bench.tasks())
 
 
-def test_job04_what_fails_is_replaced_in_its_slot_when_the_policy_says_so():
+def test_job04_a_failed_task_is_replaced_in_its_slot_if_the_policy_allows():
     policy = RestartPolicy(RestartCondition.ON_FAILURE, delay=0)
     bench = started(job(ReplicatedJob(1, 1), task=spec(restart=policy)))
     (first,) = bench.tasks()
@@ -74,7 +74,7 @@ def test_a_complete_task_is_never_restarted():
     assert [task.id for task in bench.tasks()] == [only.id]
 
 
-def test_job15_three_attempts_more_make_four_tasks():
+def test_job15_three_restart_attempts_give_four_tasks():
     policy = RestartPolicy(RestartCondition.ON_FAILURE, delay=0, max_attempts=3)
     bench = started(job(ReplicatedJob(1, 1), task=spec(restart=policy)))
     for _ in range(10):
@@ -84,7 +84,7 @@ def test_job15_three_attempts_more_make_four_tasks():
     assert len(bench.tasks()) == 4
 
 
-def test_job08_the_next_iteration_starts_anew_and_the_old_one_goes():
+def test_job08_the_next_iteration_starts_afresh_and_removes_the_old_one():
     bench = started(job(ReplicatedJob(2, 2)))
     old = [task.id for task in bench.tasks()]
     bench.put(job(ReplicatedJob(2, 2), iteration=1))
@@ -93,7 +93,7 @@ def test_job08_the_next_iteration_starts_anew_and_the_old_one_goes():
     assert len(wanted(bench)) == 2
 
 
-def test_who_failed_before_its_start_is_not_restarted_into_the_next_iteration():
+def test_a_task_that_failed_before_its_start_is_not_restarted_in_the_next_iteration():
     bench = started(job(ReplicatedJob(1, 1)))
     (first,) = bench.tasks()
     bench.set_state(first, FAILED)
@@ -121,8 +121,8 @@ def test_job16_a_job_that_is_removed_leaves_its_tasks_alone():
         (ReplicatedJob(1, 1), 2, 2, None),
     ],
 )
-def test_how_many_are_missing(mode, complete, running, missing):
-    assert to_create(mode, complete, running) == missing
+def test_the_number_of_missing_tasks_is_computed(mode, complete, running, missing):
+    assert count_tasks_to_create(mode, complete, running) == missing
 
 
 def test_job09_a_global_job_runs_once_on_every_node_that_takes_tasks():
@@ -138,7 +138,7 @@ def test_job09_a_global_job_runs_once_on_every_node_that_takes_tasks():
     assert (only.node_id, only.slot, only.desired_state) == ("good", 0, COMPLETE)
 
 
-def test_a_node_that_joins_gets_its_task_only_when_the_job_is_looked_at_again():
+def test_a_node_that_joins_gets_its_task_only_when_the_job_is_reconciled_again():
     bench = started(node("n1"), job(GlobalJob()))
     bench.put(node("n2"))
     assert [task.node_id for task in bench.tasks()] == ["n1"]
@@ -146,7 +146,7 @@ def test_a_node_that_joins_gets_its_task_only_when_the_job_is_looked_at_again():
     assert sorted(task.node_id for task in bench.tasks()) == ["n1", "n2"]
 
 
-def test_job13_a_new_leader_stops_what_runs_on_a_node_that_is_gone():
+def test_job13_a_new_leader_stops_the_tasks_of_a_lost_node():
     bench = started(node("n1"), job(GlobalJob()))
     bench.stop()
     bench.put(node("n1", state=NodeState.DOWN))
@@ -162,7 +162,7 @@ def of_job(id: str, job: Service, slot: int = 0, **fields) -> Task:
     return replace(task(id, job, slot, **fields), job_iteration=job.job.iteration)
 
 
-def test_job01_a_task_of_a_job_knows_its_iteration_and_logs_as_the_cluster_does():
+def test_job01_a_job_task_has_its_iteration_and_the_clusters_log_driver():
     settings = cluster()
     settings = replace(settings, spec=replace(settings.spec, log_driver="cluster-wide"))
     bench = started(settings, job(ReplicatedJob(1, 1), iteration=3))
@@ -182,7 +182,7 @@ def test_job03_slots_of_tasks_that_were_shut_down_are_used_again():
     assert [one.slot for one in bench.tasks() if one.status.state == TaskState.NEW] == [1]
 
 
-def test_job06_a_job_that_is_gone_makes_nothing():
+def test_job06_a_removed_job_creates_no_tasks():
     bench = started(job(ReplicatedJob(1, 1)))
     loop = bench.loops["jobs"]
     assert isinstance(loop, JobsOrchestrator)
@@ -192,7 +192,7 @@ def test_job06_a_job_that_is_gone_makes_nothing():
     assert loop.to_reconcile == {}
 
 
-def test_job07_a_job_with_more_tasks_than_it_may_have_makes_none():
+def test_job07_a_job_with_too_many_tasks_creates_none():
     """Also when one of them fails: nothing at all is done (Swarm's numbers underflow)."""
     one = job(ReplicatedJob(1, 1))
     bench = started(one, *(of_job(f"t{n}", one, n, state=TaskState.RUNNING) for n in range(3)))
@@ -203,7 +203,7 @@ def test_job07_a_job_with_more_tasks_than_it_may_have_makes_none():
 
 
 @pytest.mark.parametrize("state", [TaskState.RUNNING, COMPLETE])
-def test_job10_a_node_that_has_done_or_does_its_part_gets_no_second_task(state):
+def test_job10_a_node_with_a_running_or_completed_task_gets_no_second_one(state):
     everywhere = job(GlobalJob())
     bench = started(
         node("n1"), node("n2"), everywhere, of_job("t1", everywhere, state=state, node_id="n1")
@@ -230,7 +230,7 @@ def test_job12_a_failed_task_of_a_global_job_is_restarted_on_its_node():
     assert bench.task(second.id).desired_state == COMPLETE
 
 
-def test_job13_a_new_leader_leaves_alone_what_shall_go_anyway():
+def test_job13_a_new_leader_ignores_tasks_that_are_marked_for_removal():
     everywhere = job(GlobalJob())
     going = of_job("t1", everywhere, state=TaskState.RUNNING, desired_state=REMOVE, node_id="n1")
     bench = started(node("n1", state=NodeState.DOWN), everywhere, going)
@@ -246,7 +246,7 @@ def test_job14_without_restarts_a_failed_task_is_the_end_of_its_slot():
     assert [one.id for one in bench.tasks()] == [only.id]
 
 
-def test_job18_at_the_start_all_jobs_are_looked_at_and_no_other_service():
+def test_job18_at_the_start_all_jobs_are_reconciled_and_no_other_service():
     bench = started(node("n1"), job(GlobalJob()), service("web", 3), service("log", mode=Global()))
     assert [(one.service_id, one.node_id) for one in bench.tasks()] == [("job", "n1")]
 

@@ -28,7 +28,7 @@ def ids(bench: Bench) -> list[str]:
     return [task.id for task in bench.tasks()]
 
 
-def test_rea01_what_may_go_at_the_start_goes_at_once():
+def test_rea01_removable_tasks_are_deleted_at_startup():
     web, gone = service(), replace(service("gone"), id="")
     bench = started(
         web,
@@ -43,7 +43,7 @@ def test_rea01_what_may_go_at_the_start_goes_at_once():
     assert ids(bench) == ["assigned", "ending", "orphan-of-web", "running"]
 
 
-def test_rea02_only_so_many_ended_tasks_are_kept_oldest_go_first():
+def test_rea02_ended_tasks_beyond_the_limit_are_deleted_oldest_first():
     bench = started(service(task=spec(restart=RestartPolicy(delay=0))), orchestrate=True)
     made: list[str] = []
     for _ in range(6):
@@ -77,7 +77,7 @@ def test_a_negative_limit_keeps_everything():
 
 
 @pytest.mark.parametrize("mode", [ReplicatedJob(2, 5), GlobalJob()])
-def test_what_a_job_has_done_is_kept(mode):
+def test_completed_job_tasks_are_kept(mode):
     job = replace(service("job", mode=mode), job=JobStatus(1))
     bench = started(job, history=0)
     done = [task(f"t{n}", job, node_id="n1", state=TaskState.COMPLETE) for n in range(3)]
@@ -104,7 +104,7 @@ def test_a_new_limit_is_learned():
     assert ids(bench) == ["t4"]
 
 
-def test_rea03_a_removed_task_goes_when_it_has_stopped():
+def test_rea03_a_removed_task_is_deleted_when_it_has_stopped():
     web = service()
     bench = started(web, task("t1", web, state=RUNNING, desired_state=REMOVE))
     assert ids(bench) == ["t1"]
@@ -115,7 +115,7 @@ def test_rea03_a_removed_task_goes_when_it_has_stopped():
     assert ids(bench) == []
 
 
-def test_rea04_rea05_rea06_tasks_of_a_removed_service_go_as_they_stop():
+def test_rea04_rea05_rea06_tasks_of_a_removed_service_are_deleted_as_they_stop():
     web = service(replicas=3)
     bench = started(
         web,
@@ -146,7 +146,7 @@ def test_rea07_few_marks_wait_for_the_interval_and_many_do_not():
 
 @pytest.mark.parametrize("desired", [RUNNING, SHUTDOWN])
 @pytest.mark.parametrize("state", [s for s in TaskState if s != REMOVE])
-def test_rea09_what_counts_as_history(desired, state):
+def test_rea09_only_finished_tasks_count_as_history(desired, state):
     """With desired RUNNING only what has ended may go; with SHUTDOWN also what never got a node."""
     web = service()
     bench = started(web, history=1)
@@ -157,7 +157,7 @@ def test_rea09_what_counts_as_history(desired, state):
     assert ids(bench) == (["t2"] if gone else ["t1", "t2"])
 
 
-def test_a_slot_with_two_live_tasks_is_looked_at_again():
+def test_a_slot_with_two_live_tasks_is_checked_again():
     web = service()
     bench = started(web, history=1)
     bench.put(task("t1", web, state=RUNNING), task("t2", web, state=RUNNING, at=START.wall + 1))

@@ -85,14 +85,14 @@ def test_rep04_scaling_down_removes_the_surplus(bench):
     assert slots(bench.live()) == [1]
 
 
-def test_rep05_a_deleted_task_is_made_again(bench):
+def test_rep05_a_deleted_task_is_recreated(bench):
     bench.load(service(replicas=1))
     start(bench)
     bench.delete(Task, bench.tasks()[0].id)
     assert slots(bench.live()) == [1]
 
 
-def test_rep06_tasks_of_a_removed_service_shall_go(bench):
+def test_rep06_tasks_of_a_removed_service_are_marked_for_removal(bench):
     bench.load(service(replicas=3))
     start(bench)
     bench.delete(Service, "web")
@@ -173,7 +173,7 @@ def test_rep12_a_task_on_a_node_that_is_down_at_the_start_is_replaced(bench):
     assert [t.desired_state for t in bench.live()] == [READY]
 
 
-def test_rep13_a_delayed_start_goes_on_under_a_new_leader(bench):
+def test_rep13_a_delayed_start_continues_under_a_new_leader(bench):
     web = service(task=spec(restart=RestartPolicy(delay=100 * MILLISECOND)))
     bench.load(node("n1"), web, task("t1", web, desired_state=READY, at=START.wall))
     start(bench)
@@ -223,7 +223,7 @@ def test_rep14_only_tasks_on_nodes_that_are_down_or_drained_are_moved(bench):
 
 
 @pytest.mark.parametrize("change", ["down", "drained", "deleted"])
-def test_rep16_rep17_a_task_moves_when_its_node_is(bench, change):
+def test_rep16_rep17_a_task_moves_when_its_node_is_drained_down_or_deleted(bench, change):
     web = service()
     bench.load(node("n1"), web, task("t1", web, state=RUNNING, node_id="n1"))
     start(bench)
@@ -254,7 +254,7 @@ def test_tasks_of_services_that_are_gone_are_deleted_at_the_start(bench):
     assert [t.service_id for t in bench.tasks()] == ["web"]
 
 
-def test_mgr17_many_tasks_are_made_two_hundred_a_write(bench):
+def test_mgr17_many_tasks_are_created_in_batches_of_200(bench):
     bench.load(service(replicas=450))
     start(bench)
     sizes = [len(changes) for name, changes in bench.proposer.committed if "reconcile" in name]

@@ -131,10 +131,10 @@ def test_a_task_that_ended_while_it_waited_is_replaced_though_it_was_started_oth
     bench = running(RestartPolicy(delay=0))
     loop = bench.loops["replicated"]
     assert isinstance(loop, ReplicatedOrchestrator)
-    loop.restarts.begin(None, "t1", 1 * SECOND)
+    loop.restarts.schedule_start(None, "t1", 1 * SECOND)
     bench.set_state(bench.task("t1"), FAILED)
     if begun_again:
-        loop.restarts.begin(None, "t1", 1 * SECOND)
+        loop.restarts.schedule_start(None, "t1", 1 * SECOND)
     bench.take_timers()
     assert bench.task("t1").desired_state == RUNNING
     bench.run(1.1)

@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import (
     Slot,
-    by_age,
-    free_numbers,
-    group_by,
-    has_node,
+    find_free_slot_numbers,
+    group_tasks_by,
+    has_node_bound_tasks,
     is_global,
     is_job,
     is_replicated,
-    keep_order,
+    sort_by_age,
+    sort_slots_by_priority,
 )
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Global, GlobalJob, Replicated, ReplicatedJob
@@ -52,7 +52,7 @@ def some_slots(draw: st.DrawFn) -> list[Slot]:
 def test_recorded_scale_down_from_eight_to_four():
     """Six nodes; slot 4 was the second task of its node: 1, 2, 3 and 5 stayed."""
     places = {1: "a", 2: "b", 3: "c", 4: "a", 5: "d", 6: "e", 7: "f", 8: "b"}
-    order = keep_order([slot(number, where) for number, where in places.items()])
+    order = sort_slots_by_priority([slot(number, where) for number, where in places.items()])
     assert numbers(order)[:4] == [1, 2, 3, 5]
 
 
@@ -60,19 +60,19 @@ def test_recorded_scale_down_from_eight_to_four():
 def test_the_order_does_not_depend_on_how_slots_are_listed(slots, random):
     shuffled = list(slots)
     random.shuffle(shuffled)
-    assert keep_order(shuffled) == keep_order(slots)
+    assert sort_slots_by_priority(shuffled) == sort_slots_by_priority(slots)
 
 
 @given(some_slots())
 def test_every_slot_is_ordered_once(slots):
-    assert sorted(numbers(keep_order(slots))) == numbers(slots)
+    assert sorted(numbers(sort_slots_by_priority(slots))) == numbers(slots)
 
 
 @given(some_slots(), st.integers(0, 14))
-def test_what_is_kept_is_as_even_over_nodes_as_it_can_be(slots, keep):
+def test_kept_slots_are_spread_as_evenly_as_possible_over_nodes(slots, keep):
     """No node keeps two more than another that had one more to give."""
     whole = [one for one in slots if len(one) == 1 and one[0].node_id]
-    kept = [one for one in keep_order(slots)[:keep] if one in whole]
+    kept = [one for one in sort_slots_by_priority(slots)[:keep] if one in whole]
     had: dict[str, int] = {}
     has: dict[str, int] = {}
     for one in whole:
@@ -87,13 +87,13 @@ def test_what_is_kept_is_as_even_over_nodes_as_it_can_be(slots, keep):
 
 @given(some_slots())
 def test_unassigned_and_doubled_slots_go_first(slots):
-    flags = [len(one) == 1 and one[0].node_id != "" for one in keep_order(slots)]
+    flags = [len(one) == 1 and one[0].node_id != "" for one in sort_slots_by_priority(slots)]
     assert flags == sorted(flags, reverse=True)
 
 
 @given(st.sets(st.integers(1, 30)), st.integers(0, 20))
 def test_free_numbers_are_the_lowest_that_are_not_taken(taken, count):
-    free = free_numbers(sorted(taken), count)
+    free = find_free_slot_numbers(sorted(taken), count)
     assert len(free) == count
     assert free == sorted(set(free))
     assert not taken.intersection(free)
@@ -102,7 +102,7 @@ def test_free_numbers_are_the_lowest_that_are_not_taken(taken, count):
 
 def test_tasks_are_grouped_by_slot_number_lowest_first():
     tasks = [task("c", WEB, 2), task("a", WEB, 3), task("b", WEB, 2)]
-    grouped = group_by(lambda task: task.slot, tasks)
+    grouped = group_tasks_by(lambda task: task.slot, tasks)
     assert [(n, [t.id for t in ts]) for n, ts in grouped.items()] == [
         (2, ["c", "b"]), (3, ["a"]),
     ]  # fmt: skip
@@ -116,7 +116,7 @@ def test_upd11_tasks_are_ordered_by_when_a_manager_took_their_status_else_by_its
         )
 
     tasks = [at("d", 1, 9), at("a", 7, None), at("c", 99, 3), at("b", 3, None), at("e", 0, None)]
-    assert [one.id for one in by_age(tasks)] == ["e", "b", "c", "a", "d"]
+    assert [one.id for one in sort_by_age(tasks)] == ["e", "b", "c", "a", "d"]
 
 
 def test_upd12_a_service_is_a_job_of_one_kind_or_of_none():
@@ -124,6 +124,6 @@ def test_upd12_a_service_is_a_job_of_one_kind_or_of_none():
     for mode, job in modes.items():
         one = service(mode=mode)
         assert is_job(one) == job
-        assert has_node(one) == isinstance(mode, Global | GlobalJob)
+        assert has_node_bound_tasks(one) == isinstance(mode, Global | GlobalJob)
         assert [is_replicated(one), is_global(one), is_job(one)].count(True) == 1
     assert not is_job(None)

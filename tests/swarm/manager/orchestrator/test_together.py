@@ -1,4 +1,4 @@
-"""All leader loops at once under random trouble: they end where the specs say, whoever leads."""
+"""All control loops together converge to the specs, under random faults and leader changes."""
 
 from __future__ import annotations
 
@@ -160,7 +160,7 @@ class Swarm:
 
 @pytest.mark.slow
 @given(troubles)
-def test_the_loops_end_where_the_specs_say(steps):
+def test_the_loops_converge_to_the_specs(steps):
     swarm = Swarm()
     swarm.agents(4)
     for kind, number, name in steps:

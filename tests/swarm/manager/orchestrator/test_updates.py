@@ -191,7 +191,7 @@ def test_upd05_constraints_that_hold_replace_nothing_unless_more_has_changed():
     assert images(bench) == ["img:2"] * 4
 
 
-def test_slots_are_taken_in_an_order_that_the_tasks_ids_draw():
+def test_the_update_order_of_slots_follows_from_the_task_ids():
     """In Swarm it is the order of a Go map, which differs from update to update."""
     bench = Bench()
     web = service(replicas=3, task=spec(restart=NEVER))
@@ -397,7 +397,7 @@ def test_a_rollback_that_would_roll_back_is_paused_and_then_completes():
     assert status(bench)[0] == UpdateState.COMPLETED
 
 
-def test_an_update_during_an_update_replaces_what_is_in_between():
+def test_an_update_during_an_update_replaces_tasks_of_the_intermediate_version():
     bench = running(update=UpdateConfig(parallelism=1, delay=1 * SECOND))
     update(bench, "img:2")
     obey(bench, steps=15)
@@ -407,7 +407,7 @@ def test_an_update_during_an_update_replaces_what_is_in_between():
     assert images(bench) == ["img:3"] * 4
 
 
-def test_scaling_during_an_update_goes_on_with_it():
+def test_scaling_during_an_update_continues_the_update():
     bench = running(update=UpdateConfig(parallelism=1, delay=1 * SECOND))
     update(bench, "img:2")
     obey(bench, steps=5)
@@ -417,7 +417,7 @@ def test_scaling_during_an_update_goes_on_with_it():
     assert images(bench) == ["img:2"] * 6
 
 
-def test_a_new_leader_goes_on_with_an_update():
+def test_a_new_leader_continues_with_an_update():
     bench = running(update=UpdateConfig(parallelism=1, delay=1 * SECOND))
     update(bench, "img:2")
     obey(bench, steps=15)
@@ -477,7 +477,7 @@ def test_upd10_placement_alone_matters_only_where_the_node_does_not_satisfy_it()
     assert dirty(both)
 
 
-def test_the_same_spec_version_is_clean_whatever_it_says():
+def test_a_task_with_the_current_spec_version_is_never_outdated():
     web = service()
     old = task("t1", web)
     other = replace(web, spec=replace(web.spec, task=spec(image="other")))

@@ -62,7 +62,7 @@ def test_enf07_a_drained_volume_takes_its_unfinished_tasks_with_it():
     assert bench.task("t1").desired_state == RUNNING, "the orchestrator decides what follows"
 
 
-def test_enf07_what_was_drained_before_is_enforced_at_the_start():
+def test_enf07_a_volume_that_was_drained_earlier_is_enforced_at_startup():
     drained = volume("data", Availability.DRAIN)
     bench = started(drained, replace(volume("logs"), publications=()), having("t1", "data"))
     assert rejected(bench) == ["t1"]

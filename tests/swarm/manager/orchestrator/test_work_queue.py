@@ -52,7 +52,7 @@ class Loop(StagedLoop):
         self.performed.append(stage)
         batch.tx.create(task(f"t{len(self.performed)}", WEB))
 
-    def finished(self, stage: str) -> None:
+    def on_stage_finished(self, stage: str) -> None:
         if stage in self._again:
             self.add(stage)
 
@@ -111,10 +111,10 @@ def test_a_batch_is_full_by_number():
 
     def fill(tx) -> None:
         batch = Batch(tx)
-        while batch.room():
+        while batch.remaining_capacity():
             tx.create(task(f"t{len(tx.changes)}", WEB))
         sizes.append(len(tx.changes))
-        assert not batch.takes(1)
+        assert not batch.can_fit(1)
 
     bench.change(fill)
     assert sizes == [200]
@@ -126,8 +126,8 @@ def test_a_batch_is_full_by_size():
 
     def fill(tx) -> None:
         batch = Batch(tx)
-        assert batch.room_for(large) == MAX_BATCH_BYTES // 100_000
-        while batch.room():
+        assert batch.capacity_for(large) == MAX_BATCH_BYTES // 100_000
+        while batch.remaining_capacity():
             tx.create(task(f"t{len(tx.changes)}", WEB, spec=large.spec))
         assert len(tx.changes) == 12
 
@@ -139,9 +139,9 @@ def test_an_empty_batch_takes_any_item():
 
     def ask(tx) -> None:
         batch = Batch(tx)
-        assert batch.takes(1000)
+        assert batch.can_fit(1000)
         tx.create(task("t", WEB))
-        assert not batch.takes(1000)
-        assert batch.takes(199)
+        assert not batch.can_fit(1000)
+        assert batch.can_fit(199)
 
     bench.change(ask)

@@ -1,4 +1,4 @@
-"""The scheduler as a loop: what swarmkit's own tests of it assert, and when it runs."""
+"""The scheduler's loop: the rules of swarmkit's own tests, and the timing of its passes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.scheduler.filters import ConstraintFilter, Pipeline
+from simswarm.swarm.manager.scheduler.filters import ConstraintFilter, FilterPipeline
 from simswarm.swarm.manager.scheduler.nodeinfo import MAX_FAILURES, NodeInfo, Volumes
 from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.manager.scheduler.spread import GroupPlacement
@@ -145,7 +145,7 @@ def test_irrelevant_commits_prolong_nothing_when_nothing_waits():
     assert bench.timers == {}
 
 
-def test_sch19_only_tasks_that_somebody_wants_are_placed_at_the_start():
+def test_sch19_only_tasks_that_should_run_are_placed_at_startup():
     web = service()
     bench = started(
         node("n1"), web, *pending(web, 1), *pending(web, 2, desired_state=SHUTDOWN),
@@ -297,7 +297,7 @@ def test_nested_preferences_share_a_branch_over_its_branches():
     assert places(bench) == {"n1": 3, "n2": 3, "n3": 3, "n4": 3}
 
 
-def test_sch07_nodes_too_small_are_passed_over_at_every_level():
+def test_sch07_nodes_too_small_are_skipped_at_every_level():
     """Half of the tasks are az1's, whose only large node holds five; the others take the rest."""
     placement = Placement(preferences=("node.labels.az", "node.labels.rack"))
     web = service(task=spec(placement=placement, reservations=Resources(memory_bytes=2)))
@@ -369,7 +369,7 @@ def test_a_node_counts_under_the_first_filter_that_it_fails():
     assert error(bench, "web.001") == "no suitable node (insufficient resources on 6 nodes)"
 
 
-def test_a_reason_speaks_of_the_nodes_seen_since_the_last_that_fitted():
+def test_a_reason_covers_the_nodes_checked_since_the_last_match():
     web = service(task=spec(reservations=Resources(nano_cpus=3_000_000_000)))
     small = node("n1", resources=Resources(nano_cpus=1))
     bench = started(small, node("n2"), web, *pending(web, 1, 2))
@@ -377,7 +377,7 @@ def test_a_reason_speaks_of_the_nodes_seen_since_the_last_that_fitted():
     assert error(bench, "web.002") == "no suitable node (insufficient resources on 1 node)"
 
 
-def test_sch13_room_decides_before_evenness():
+def test_sch13_capacity_takes_precedence_over_even_spread():
     web = service(task=spec(reservations=Resources(memory_bytes=1)))
     nodes = [node("n1", resources=Resources(0, 2)), node("n2", resources=Resources(0, 9))]
     bench = started(*nodes, web, *pending(web, *range(1, 9)))
@@ -388,7 +388,7 @@ def test_sch13_room_decides_before_evenness():
     assert bench.task("web.009").node_id == "n1"
 
 
-def test_sch14_resources_are_free_again_when_a_task_has_ended_not_when_it_shall():
+def test_sch14_resources_are_freed_when_a_task_has_ended_not_when_it_is_asked_to():
     web = service(task=spec(reservations=Resources(nano_cpus=3_000_000_000)))
     bench = started(node("n1"), web, *pending(web, 1, 2))
     assert error(bench, "web.002") == "no suitable node (insufficient resources on 1 node)"
@@ -407,7 +407,7 @@ def test_sch15_a_task_that_had_ended_before_the_start_uses_nothing():
     assert bench.task("web.002").node_id == "n1"
 
 
-def test_sch12_named_pieces_are_handed_out_and_taken_back():
+def test_sch12_named_resources_are_handed_out_and_taken_back():
     gpus = tuple(GenericResource("gpu", value=name) for name in "ab")
     web = service(task=spec(reservations=Resources(generic=(GenericResource("gpu", 1),))))
     bench = started(node("n1", resources=Resources(generic=gpus)), web, *pending(web, 1, 2, 3))
@@ -477,7 +477,7 @@ def test_sch21_missing_plugins_are_noticed_on_nodes_that_list_theirs():
     assert bench.task("web.001").node_id == "n1"
 
 
-def test_sch24_constraints_are_asked_about_only_where_there_are_any():
+def test_sch24_constraints_are_checked_only_if_there_are_any():
     asked = ConstraintFilter(Volumes())
     web = service()
     for constraints, asks in (((), False), (("node.id==n1",), True), (("",), False)):
@@ -485,7 +485,7 @@ def test_sch24_constraints_are_asked_about_only_where_there_are_any():
         assert asked.prepare(task("t1", web, spec=wanted)) == asks
 
 
-def test_sch25_constraints_that_can_not_be_read_ask_nothing():
+def test_sch25_unparsable_constraints_are_ignored():
     web = service(task=spec(placement=Placement(constraints=("nonsense",))))
     bench = started(node("n1"), web, *pending(web, 1))
     assert bench.task("web.001").node_id == "n1"
@@ -519,7 +519,7 @@ def test_a_preassigned_task_of_an_unknown_node_is_left_alone():
     assert error(bench, "web.001") == ""
 
 
-def test_sch20_an_unschedulable_task_of_an_outdated_spec_is_let_go():
+def test_sch20_an_unschedulable_task_of_an_outdated_spec_is_shut_down():
     web = service(task=spec(placement=Placement(constraints=("node.id==nowhere",))))
     bench = started(node("n1"), web, *pending(web, 1))
     bench.put(service(version=2))
@@ -574,8 +574,8 @@ def test_sch34_a_branch_counts_as_many_tasks_as_its_branches_together():
         for number in range(count):
             info.add(task(f"t{n}.{number}", web, state=RUNNING, node_id=f"n{n}"))
         infos.append(info)
-    placing = GroupPlacement(Pipeline(Volumes()), pending(web, 1), Nobody().assign, 0)
-    tree = placing._tree(infos)
+    placing = GroupPlacement(FilterPipeline(Volumes()), pending(web, 1), Nobody().assign, 0)
+    tree = placing._build_preference_tree(infos)
     assert (tree.tasks, {az: branch.tasks for az, branch in tree.branches.items()}) == (
         6, {"a": 4, "b": 0, "": 2}
     )  # fmt: skip
@@ -583,11 +583,11 @@ def test_sch34_a_branch_counts_as_many_tasks_as_its_branches_together():
         assert branch.tasks == sum(rack.tasks for rack in branch.branches.values())
 
 
-def test_one_task_of_a_large_swarm_is_one_question():
+def test_placing_one_task_in_a_large_swarm_checks_one_node():
     """Nodes that are fuller than the emptiest one are not asked: work grows with changes."""
     asked = []
 
-    class Counting(Pipeline):
+    class Counting(FilterPipeline):
         def passes(self, info: NodeInfo) -> bool:
             asked.append(info.node.id)
             return super().passes(info)
@@ -647,12 +647,14 @@ def test_the_emptiest_nodes_are_the_best_of_all(nodes, wanted):
             info.record_failure(task("gone", web), 0)
         free += is_ready and not own and failures < MAX_FAILURES
     tracker.nodes_by_load.check_invariants(tracker.nodes())
-    placing = GroupPlacement(Pipeline(Volumes()), pending(web, *range(wanted)), Nobody().assign, 0)
-    emptiest = placing._least_loaded(tracker.nodes_by_load)
+    placing = GroupPlacement(
+        FilterPipeline(Volumes()), pending(web, *range(wanted)), Nobody().assign, 0
+    )
+    emptiest = placing._find_least_loaded_nodes(tracker.nodes_by_load)
     if free < wanted:
         assert emptiest is None
     else:
-        assert emptiest == placing._ordered(placing._tree(tracker.nodes()))
+        assert emptiest == placing._sort_leaf_nodes(placing._build_preference_tree(tracker.nodes()))
 
 
 @pytest.mark.parametrize("taken", [0, 150, 195])
@@ -663,9 +665,9 @@ def test_many_equal_nodes_are_chosen_as_if_all_were_ranked(taken):
         tracker.on_change(Created(node(f"n{n}")), 0)
         running = task(f"t{n}", web if n < taken else other, state=RUNNING, node_id=f"n{n}")
         tracker.on_change(Created(running), 0)
-    placing = GroupPlacement(Pipeline(Volumes()), pending(web, *range(5)), Nobody().assign, 0)
-    emptiest = placing._least_loaded(tracker.nodes_by_load)
-    assert emptiest == placing._ordered(placing._tree(tracker.nodes()))
+    placing = GroupPlacement(FilterPipeline(Volumes()), pending(web, *range(5)), Nobody().assign, 0)
+    emptiest = placing._find_least_loaded_nodes(tracker.nodes_by_load)
+    assert emptiest == placing._sort_leaf_nodes(placing._build_preference_tree(tracker.nodes()))
 
 
 @given(
@@ -729,7 +731,7 @@ def test_nested_preferences_place_all_that_can_be_placed(levels, there, tasks):
     settle(bench)
 
 
-def test_the_debounce_is_what_the_loop_says():
+def test_the_debounce_times_match_the_constants():
     bench = started(node("n1"), service())
     bench.put(*pending(bench.service(), 1))
     ((key, at),) = bench.timers.items()

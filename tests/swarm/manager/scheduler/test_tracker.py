@@ -89,7 +89,7 @@ def carry_out(tx: Tx, kind: str, number: int, choice: int, node_id: str) -> None
 
 
 @given(operations)
-def test_following_changes_ends_where_loading_begins(steps):
+def test_incremental_tracking_equals_a_full_load(steps):
     bench = Bench()
     bench.load(node("n1", resources=OFFER), node("n2", resources=OFFER), WEB)
     follower = Follower(bench)

@@ -1,4 +1,4 @@
-"""Cluster volumes in the scheduler: which one a task gets, where, and how long."""
+"""The scheduler's selection, placement and release of cluster volumes."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def volume(id: str, *accessible, access: AccessMode | None = None, **fields) -> 
 
 
 def using(*sources: str, id: str = "web", read_only: bool = False, **fields) -> Service:
-    mounts = tuple(Mount("cluster", one, f"/{one}", read_only) for one in sources)
+    mounts = tuple(Mount("cluster", source, f"/{source}", read_only) for source in sources)
     return service(id, task=TaskSpec(ContainerSpec("img:1", mounts=mounts), **fields))
 
 
@@ -61,7 +61,7 @@ def had(bench: Bench, id: str) -> list[str]:
 def publications(bench: Bench, id: str) -> dict[str, PublishState]:
     found = bench.store.get(Volume, id)
     assert found is not None
-    return {one.node_id: one.state for one in found.publications}
+    return {publication.node_id: publication.state for publication in found.publications}
 
 
 def in_zone(id: str, zone: str, plugin: str = "ebs") -> Node:
@@ -93,7 +93,7 @@ def test_sch35_a_node_reaches_a_volume_if_it_matches_a_whole_topology_of_it(
     assert is_reachable(accessible, place) is within
 
 
-def test_sch36_a_volume_is_chosen_by_name_and_sent_for():
+def test_sch36_a_volume_is_chosen_by_name_and_its_publication_requested():
     web = using("data")
     bench = started(node("n1"), volume("data"), volume("logs"), web, waiting(web))
     placed = bench.task("web.1")
@@ -133,7 +133,7 @@ def test_sch36_a_volume_for_one_node_keeps_its_tasks_together():
         (Sharing.ALL, 2, 2),
     ],
 )
-def test_sch36_only_so_many_tasks_share_a_volume_as_it_permits(sharing, writers, readers):
+def test_sch36_no_more_tasks_share_a_volume_than_it_permits(sharing, writers, readers):
     access = AccessMode("mount", Scope.MULTI, sharing)
     write, read = using("data", id="write"), using("data", id="xread", read_only=True)
     bench = started(node("n1"), node("n2"), volume("data", access=access), write, read)
@@ -156,7 +156,7 @@ def test_sch36_only_nodes_that_reach_a_volume_get_its_tasks():
 
 
 @pytest.mark.parametrize("availability", [Availability.PAUSE, Availability.DRAIN])
-def test_sch36_what_is_paused_drained_or_not_made_yet_is_not_used(availability):
+def test_sch36_paused_drained_and_uncreated_volumes_are_not_used(availability):
     web = using("data")
     made = volume("data")
     bench = started(node("n1"), replace(made, info=None), web, waiting(web))
@@ -188,7 +188,7 @@ def test_sch36_a_volume_is_free_again_when_its_task_is_over():
     assert publications(bench, "data") == {"n1": PublishState.PENDING_NODE_UNPUBLISH}
 
 
-def test_sch36_a_preassigned_task_is_told_which_volume_is_missing():
+def test_sch36_a_preassigned_task_reports_which_volume_is_missing():
     web = using("data", "logs")
     bench = started(node("n1"), volume("data"), web, waiting(web, node_id="n1"))
     waits = bench.task("web.1")
@@ -199,7 +199,7 @@ def test_sch36_a_preassigned_task_is_told_which_volume_is_missing():
     assert had(bench, "web.1") == ["data", "logs"]
 
 
-def test_a_task_goes_without_volumes_where_only_one_of_them_is_there():
+def test_a_task_gets_no_volumes_if_only_one_of_them_is_available():
     web = using("data", "logs")
     bench = started(node("n1"), volume("data"), web, waiting(web))
     assert (bench.task("web.1").node_id, had(bench, "web.1")) == ("n1", [])

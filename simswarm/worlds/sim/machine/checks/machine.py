@@ -1,33 +1,33 @@
-"""The facts about a machine on which the engine's checks depend."""
+"""The machine properties that Docker Engine's container validation depends on."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
 from simswarm.swarm.model.objects import NodeDescription
-from simswarm.swarm.model.versions import Rules, Version, is_at_least, rules_of
+from simswarm.swarm.model.versions import Rules, Version, get_version_rules, is_at_least
 from simswarm.worlds.sim.machine.folders import Folders
 
 
 @dataclass(slots=True)
 class Machine:
-    """A machine whose `daemon.json` has Docker's defaults."""
+    """The properties of a machine used for container validation, with a default `daemon.json`."""
 
     node: NodeDescription = field(default_factory=NodeDescription)
     folders: Folders = field(default_factory=Folders)
     volumes: dict[str, dict[str, str]] = field(default_factory=dict)
-    """The options of the `local` driver with which containers have created volumes, by name."""
+    """The `local` driver options of each volume that a container has created, by volume name."""
 
     @property
     def engine(self) -> str:
-        """The version of its engine."""
+        """The machine's Docker Engine version."""
         return self.node.engine_version
 
     @property
     def rules(self) -> Rules:
-        """The rules of its engine."""
-        return rules_of(self.engine)
+        """The version-dependent behaviour of the machine's Docker Engine."""
+        return get_version_rules(self.engine)
 
-    def has_engine(self, since: Version) -> bool:
-        """True if its engine has this version or a later one."""
+    def has_engine_at_least(self, since: Version) -> bool:
+        """Return True if the machine's Docker Engine version is at least `since`."""
         return is_at_least(self.engine, since)

@@ -15,7 +15,12 @@ from collections.abc import Iterator
 
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.worlds.sim.machine.checks.machine import Machine
-from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START, Refusal, init_error, refuse
+from simswarm.worlds.sim.machine.checks.refusal import (
+    CANNOT_START,
+    Refusal,
+    build_init_error,
+    refuse,
+)
 
 MAX_PORT = 65535
 _SHARING = refuse(
@@ -28,62 +33,68 @@ _NOT_FIRST = refuse(
 )
 
 
-def extra_hosts(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a host whose address is a name."""
+def check_extra_hosts(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse an `extra_hosts` entry whose address is not an IP address."""
     for words in map(str.split, config.options.hosts):
-        if words[1:] and words[0] != "host-gateway" and not _is_address(words[0]):
+        if words[1:] and words[0] != "host-gateway" and not _is_ip_address(words[0]):
             yield refuse("extra_hosts", 'invalid IP address in add-host: "{}"', words[0])
 
 
-def port_numbers(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a port in host mode whose number has more than 16 bits."""
+def check_port_numbers(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a host-mode port number above 65535."""
     for ports in config.host_ports:
         for port in ports:
             if port > MAX_PORT:
                 yield refuse("ports", 'invalid port specification: "{}"', port)
 
 
-def host_network_at_creation(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse the host's network beside another one, on engines that connect them one by one."""
-    if _mixes_host_network(config) and not machine.rules.networks_checked_at_start:
+def check_host_network_at_creation(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse to create a container that uses both the `host` network and another network.
+
+    Only some engine versions check this at creation.
+    """
+    if _combines_host_with_other_network(config) and not machine.rules.networks_checked_at_start:
         yield _SHARING if config.networks[0] == "host" else _NOT_FIRST
 
 
-def host_network_at_start(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse the host's network beside another one, on engines that take them all at once.
+def check_host_network_at_start(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse to start a container that uses both the `host` network and another network.
 
-    Unless `host` is the first network, a real engine gives this error or another one at random.
+    Only some engine versions check this at start.
     """
-    if _mixes_host_network(config) and machine.rules.networks_checked_at_start:
+    if _combines_host_with_other_network(config) and machine.rules.networks_checked_at_start:
         yield _SHARING
 
 
-def nameservers(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse a name server that isn't given by its address."""
+def check_nameservers(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a DNS server that is not an IP address."""
     for server in config.options.nameservers:
-        if machine.rules.nameservers_are_parsed and not _is_address(server):
+        if machine.rules.nameservers_are_parsed and not _is_ip_address(server):
             text = 'bad nameserver address {0}: ParseAddr("{0}"): {1}'
-            yield refuse("dns", text, server, _address_error(server))
+            yield refuse("dns", text, server, _format_ip_parse_error(server))
 
 
-def interface_sysctls(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse a sysctl of `eth0` or the like on engines that add interfaces after runc's work."""
+def check_interface_sysctls(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a sysctl for a network interface, such as `eth0`, that doesn't exist yet.
+
+    This applies to engine versions that add the interfaces only after runc has run.
+    """
     for name, _ in config.options.sysctls:
-        is_of_interface = re.fullmatch(r"net\.ipv[46]\.(conf|neigh)\.eth\d+\.\w+", name)
-        if is_of_interface and machine.rules.interfaces_added_last:
+        is_interface_sysctl = re.fullmatch(r"net\.ipv[46]\.(conf|neigh)\.eth\d+\.\w+", name)
+        if is_interface_sysctl and machine.rules.interfaces_added_last:
             text = (
                 "open sysctl {} file: unsafe procfs detected: "
                 "openat2 fsmount:fscontext:proc/./sys/{}: no such file or directory"
             )
-            refusal = init_error("sysctls", text, name, name.replace(".", "/"))
+            refusal = build_init_error("sysctls", text, name, name.replace(".", "/"))
             yield refusal._replace(exit_code=CANNOT_START)
 
 
-def _mixes_host_network(config: ContainerConfig) -> bool:
+def _combines_host_with_other_network(config: ContainerConfig) -> bool:
     return "host" in config.networks and len(set(config.networks)) > 1
 
 
-def _is_address(text: str) -> bool:
+def _is_ip_address(text: str) -> bool:
     try:
         ipaddress.ip_address(text)
     except ValueError:
@@ -91,8 +102,8 @@ def _is_address(text: str) -> bool:
     return True
 
 
-def _address_error(text: str) -> str:
-    """Return Go's reason why a text is no IP address; for IPv6, a general one."""
+def _format_ip_parse_error(text: str) -> str:
+    """Return Go's parse error for an invalid IP address. For IPv6, return a generic error."""
     if not re.match(r"[^:]*\.", text):
         return "unable to parse IP"
     if stray := re.search(r"[^0-9.].*", text):

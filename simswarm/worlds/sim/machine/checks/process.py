@@ -11,7 +11,12 @@ from collections.abc import Iterator
 
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.worlds.sim.machine.checks.machine import Machine
-from simswarm.worlds.sim.machine.checks.refusal import Refusal, init_error, refuse, runc_error
+from simswarm.worlds.sim.machine.checks.refusal import (
+    Refusal,
+    build_init_error,
+    build_runc_error,
+    refuse,
+)
 
 MIN_MEMORY = 6 << 20
 CPU = 10**9
@@ -39,7 +44,7 @@ _ULIMITS = (
     *("cpu", "fsize", "data", "stack", "core", "rss", "nproc", "nofile", "memlock", "as"),
     *("locks", "sigpending", "msgqueue", "nice", "rtprio", "rttime"),
 )
-"""In the order of the kernel's numbers."""
+"""The ulimit names, ordered by their `RLIMIT_*` numbers."""
 _NAMESPACED_SYSCTL = re.compile(
     r"net\..*|fs\.mqueue\..*"
     r"|kernel\.(domainname|msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)"
@@ -47,29 +52,29 @@ _NAMESPACED_SYSCTL = re.compile(
 _LIMITS = "deploy.resources.limits"
 
 
-def working_directory(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a relative path."""
+def check_working_directory(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a working directory that is a relative path."""
     path = config.options.directory
     if path and not path.startswith("/"):
         text = "the working directory '{}' is invalid, it needs to be an absolute path"
         yield refuse("working_dir", text, path)
 
 
-def stop_signal(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse an unknown name, and 0. Any other number passes."""
+def check_stop_signal(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a stop signal that is an unknown name or 0. Any other number is accepted."""
     if config.stop_signal and not _SIGNAL.fullmatch(config.stop_signal.upper()):
         yield refuse("stop_signal", "Invalid signal: {}", config.stop_signal)
 
 
-def environment(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a variable without a name."""
+def check_environment(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse an environment variable without a name."""
     for entry in config.env:
         if entry[:1] in ("", "="):
             yield refuse("environment", "invalid environment variable: {}", entry)
 
 
-def capabilities(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse unknown names, also of capabilities that are dropped."""
+def check_capabilities(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse unknown capability names in `cap_add` and `cap_drop`."""
     for key, field, names in (
         ("cap_add", "CapAdd", config.options.capabilities_add),
         ("cap_drop", "CapDrop", config.options.capabilities_drop),
@@ -81,13 +86,13 @@ def capabilities(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]
                 yield refuse(key, 'invalid {}: unknown capability: "{}"', field, full)
 
 
-def isolation(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+def check_isolation(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
     """Refuse the kinds of isolation that only Windows has."""
     if (kind := config.options.isolation.lower()) in ("process", "hyperv"):
         yield refuse("isolation", "invalid isolation '{}' on linux", kind)
 
 
-def limits(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+def check_resource_limits(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     """Refuse too little memory, and more CPUs than the machine has.
 
     Reservations never reach the engine, so they may exceed the limits.
@@ -100,68 +105,75 @@ def limits(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
         yield refuse(f"{_LIMITS}.cpus", text, cpus)
 
 
-def oom_score(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse an adjustment outside the kernel's range."""
+def check_oom_score(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse an `oom_score_adj` outside the kernel's range."""
     if abs(score := config.options.oom_score_adj) > MAX_OOM_SCORE:
         text = "Invalid value {}, range for oom score adj is [-1000, 1000]"
         yield refuse("oom_score_adj", text, score)
 
 
-def command(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse an empty entrypoint without a command: it also discards the image's `CMD`."""
+def check_command(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a container that has an empty entrypoint and no command.
+
+    An empty entrypoint also discards the image's `CMD`, so there is nothing to run.
+    """
     if config.command == ("",) and not config.args:
         yield refuse("entrypoint", "No command specified")
 
 
-def credential_spec(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse credentials, which only Windows has."""
+def check_credential_spec(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a credential spec, which only Windows supports."""
     if (spec := config.options.credential_spec) is not None:
         text = 'invalid --security-opt 2: "credentialspec={}://{}"'
         yield refuse("credential_spec", text, spec.source, spec.location)
 
 
-def user_numbers(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+def check_user_ids(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
     """Refuse ids of users and groups that are out of range."""
     for name in (*config.options.user.split(":")[:2], *config.options.groups):
         if re.fullmatch(r"[-+]?[0-9]{1,18}", name) and not 0 <= int(name) <= MAX_USER_ID:
             yield refuse("user", "uids and gids must be in range 0-{}", MAX_USER_ID)
 
 
-def ulimit_names(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a limit that the kernel doesn't have."""
+def check_ulimit_names(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a ulimit whose name is unknown to the kernel."""
     for limit in config.options.ulimits:
         if limit.name.lower() not in _ULIMITS:
-            yield runc_error("ulimits", "wrong rlimit value: RLIMIT_{}", limit.name.upper())
+            yield build_runc_error("ulimits", "wrong rlimit value: RLIMIT_{}", limit.name.upper())
 
 
-def sysctls(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse a setting that would change the machine, and not only the container."""
-    for written, _value in config.options.sysctls:
-        name = written.replace("/", ".") if re.match(r"[^.]*/", written) else written
+def check_sysctls(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a sysctl that would affect the host instead of only the container."""
+    for raw_name, _value in config.options.sysctls:
+        name = raw_name.replace("/", ".") if re.match(r"[^.]*/", raw_name) else raw_name
         if name.startswith("net.") and config.networks[:1] == ("host",):
-            yield runc_error("sysctls", 'sysctl "{}" not allowed in host network namespace', name)
+            yield build_runc_error(
+                "sysctls", 'sysctl "{}" not allowed in host network namespace', name
+            )
         elif name == "kernel.hostname":
             text = 'sysctl "{}" is not allowed as it conflicts with the OCI "hostname" field'
-            yield runc_error("sysctls", text, name)
+            yield build_runc_error("sysctls", text, name)
         elif not _NAMESPACED_SYSCTL.fullmatch(name):
-            yield runc_error("sysctls", 'sysctl "{}" is not in a separate kernel namespace', name)
+            yield build_runc_error(
+                "sysctls", 'sysctl "{}" is not in a separate kernel namespace', name
+            )
 
 
-def kernel_limits(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
-    """Refuse values that dockerd passes on and the kernel doesn't take."""
+def check_kernel_limits(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a CPU quota, hostname or ulimit that dockerd accepts but the kernel does not."""
     quota = config.nano_cpus * CPU_PERIOD // CPU
     if 0 < quota < MIN_CPU_QUOTA:
         text = (
             'error setting cgroup config for procHooks process: failed to write "{}": '
             "write /sys/fs/cgroup/cpu/docker/ID/cpu.cfs_quota_us: invalid argument"
         )
-        yield init_error(f"{_LIMITS}.cpus", text, quota)
+        yield build_init_error(f"{_LIMITS}.cpus", text, quota)
     if len(config.hostname.encode(errors="replace")) > MAX_HOSTNAME:
-        yield init_error("hostname", "sethostname: invalid argument")
+        yield build_init_error("hostname", "sethostname: invalid argument")
     text = "error setting rlimits for ready process: error setting rlimit type {}: {}"
     for limit in config.options.ulimits:
         name, soft, hard = limit.name.lower(), limit.soft % 2**64, limit.hard % 2**64
         if name in _ULIMITS and soft > hard:
-            yield init_error("ulimits", text, _ULIMITS.index(name), "invalid argument")
+            yield build_init_error("ulimits", text, _ULIMITS.index(name), "invalid argument")
         elif name == "nofile" and hard > MAX_OPEN_FILES:
-            yield init_error("ulimits", text, _ULIMITS.index(name), "operation not permitted")
+            yield build_init_error("ulimits", text, _ULIMITS.index(name), "operation not permitted")

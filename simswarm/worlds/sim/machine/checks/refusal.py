@@ -1,9 +1,9 @@
-"""The reason why an engine refuses a container, in the words of the engine's version.
+"""The errors with which Docker Engine refuses a container, worded for each engine version.
 
-The checks write their texts as Engine 20.10 does. `_REWORDED` has the later changes.
+The checks use the messages of Engine 20.10. `_REWORDED` lists the changes in later versions.
 
 Source: moby at its tags; recorded on 20.10.24 (containerd 1.6, runc 1.1) and 28.5.2 (containerd
-2.1, runc 1.3). The texts of containerd and runc follow the recorded engine of the same age.
+2.1, runc 1.3). The messages of containerd and runc follow the recorded engine of the same age.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from simswarm.swarm.model.versions import Version, is_at_least
 
 CANNOT_START = 127
 ENGINE_FAILED = 128
-"""Exit codes of a container that couldn't start: a file or folder is missing; any other reason."""
+"""Exit codes of a failed start: 127 if a file or directory is missing, otherwise 128."""
 DATA_ROOT = "/var/lib/docker"
 NEW_RUNTIME: Version = (28, 0)
-"""The first engine that gets the texts of containerd 2.1 and runc 1.3."""
+"""The first engine version that uses the error messages of containerd 2.1 and runc 1.3."""
 
 _RUNC = "failed to create shim task: OCI runtime create failed: runc create failed: "
 _INIT = "unable to start container process: error during container init: "
@@ -38,22 +38,22 @@ _REWORDED: tuple[tuple[Version, str, str], ...] = (
     (NEW_RUNTIME, _SHIM_CODE, ""),
     ((28, 1), _SHARING, f"failed to set up container networking: {_SHARING}"),
 )
-"""From a version on, one part of a text is replaced by another."""
+"""Changes of error messages, as (first engine version, old substring, new substring)."""
 
 
 class Refusal(NamedTuple):
-    """A setting that the engine refuses."""
+    """An error with which the engine refuses a container setting."""
 
     key: str
     """The setting's key in a stack file, with dots between levels."""
     template: str
-    """The text of Engine 20.10, with `{}` for each of `values`."""
+    """The error message of Engine 20.10, with `{}` for each of `values`."""
     values: tuple[object, ...] = ()
     exit_code: int = ENGINE_FAILED
     """The container's exit code, if it was being started."""
 
     def text(self, engine: str) -> str:
-        """Return the error as this version of the engine writes it."""
+        """Return the error message as worded by the given engine version."""
         template = self.template
         for since, before, after in _REWORDED:
             if is_at_least(engine, since):
@@ -62,25 +62,25 @@ class Refusal(NamedTuple):
 
 
 def refuse(key: str, template: str, *values: object) -> Refusal:
-    """Return an error of dockerd itself."""
+    """Build the error with which dockerd rejects the container setting `key`."""
     return Refusal(key, template, values)
 
 
-def logger_error(template: str, *values: object) -> Refusal:
-    """Return an error of a log driver that is being started."""
+def build_logger_error(template: str, *values: object) -> Refusal:
+    """Build the error that Docker reports when a log driver fails to initialize."""
     return Refusal("logging.options", f"{_LOGGER}: {template}", values)
 
 
-def runc_error(key: str, template: str, *values: object) -> Refusal:
-    """Return an error that runc finds in a container's configuration."""
+def build_runc_error(key: str, template: str, *values: object) -> Refusal:
+    """Build the error that runc reports for an invalid container configuration."""
     return Refusal(key, f"{_RUNC}{template}{_SHIM_CODE}", values)
 
 
-def init_error(key: str, template: str, *values: object) -> Refusal:
-    """Return an error that the kernel gives runc while it sets up a container."""
-    return runc_error(key, _INIT + template, *values)
+def build_init_error(key: str, template: str, *values: object) -> Refusal:
+    """Build the error that runc reports when a system call fails during container init."""
+    return build_runc_error(key, _INIT + template, *values)
 
 
-def exec_error(reason: str) -> Refusal:
-    """Return runc's error for a program that it can't run."""
-    return runc_error("command", _EXEC + "{}", reason)._replace(exit_code=CANNOT_START)
+def build_exec_error(reason: str) -> Refusal:
+    """Build the error that runc reports when it can't execute the container's program."""
+    return build_runc_error("command", _EXEC + "{}", reason)._replace(exit_code=CANNOT_START)

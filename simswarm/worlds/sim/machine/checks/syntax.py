@@ -1,4 +1,4 @@
-"""The forms of numbers, sizes and booleans that dockerd reads in options, and its errors.
+"""Validates numbers, sizes and booleans in option strings the way dockerd does.
 
 Source: Go's strconv; docker/go-units (size.go).
 """
@@ -15,10 +15,10 @@ BOOLEANS = (*TRUE, "0", "f", "F", "false", "FALSE", "False")
 
 
 def is_integer(text: str) -> bool:
-    """True for a whole number with an optional sign."""
+    """Return True if the string is an integer with an optional sign."""
     return re.fullmatch(r"[-+]?[0-9]{1,19}", text) is not None
 
 
-def is_size(text: str) -> bool:
-    """True for a size that some version reads, such as `10m` or `1.5 GiB`."""
+def is_valid_size_string(text: str) -> bool:
+    """Return True if some engine version accepts the string as a size: `10m`, `1.5 GiB`."""
     return re.fullmatch(r"(?i)\+?[0-9.]*[0-9.](e[0-9]+)? ?[kmgtp]?i?b?", text) is not None

@@ -1,0 +1,57 @@
+"""Counts the invariant checks of a fuzzing run, and raises an exception at the first violation.
+
+The invariants are checked in `oracles.py`, `recovery.py` and `clients.py`.
+"""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from simswarm.check.history import Operation
+from simswarm.check.invariant import Invariant, Violation
+
+
+class InvariantViolated(Exception):
+    """Raised to end a fuzzing run when an invariant is violated."""
+
+    def __init__(
+        self, invariant: str, message: str, wrong_response: Operation | None = None
+    ) -> None:
+        super().__init__(f"{invariant}: {message}")
+        self.invariant = invariant
+        self.message = message
+        self.wrong_response = wrong_response
+
+
+class Checks:
+    """Counts how often each of a set of invariants was checked, and raises on violations."""
+
+    def __init__(self, *invariants: str) -> None:
+        self.counts = dict.fromkeys(invariants, 0)
+
+    def count(self, *invariants: str) -> None:
+        """Increment the check counter of each of the named invariants."""
+        for invariant in invariants:
+            self.counts[invariant] += 1
+
+    def require(self, invariant: str, holds: bool, message: str, *values: object) -> None:
+        """Count a check of an invariant, and raise if it failed.
+
+        `message` is a format string with a `{}` for each of the `values`.
+
+        Raises:
+            InvariantViolated: `holds` is False.
+        """
+        self.counts[invariant] += 1
+        if not holds:
+            raise InvariantViolated(invariant, message.format(*values))
+
+
+def violated(invariant: str, message: str) -> NoReturn:
+    """Raise `InvariantViolated` for the named invariant."""
+    raise InvariantViolated(invariant, message)
+
+
+def raise_violation(invariant: Invariant, violation: Violation) -> None:
+    """Raise `InvariantViolated` for a violation that an invariant checker has reported."""
+    raise InvariantViolated(invariant.name, violation.message)

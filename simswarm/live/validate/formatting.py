@@ -1,0 +1,131 @@
+"""Format a validation report: the results table, the differing metrics and the likely causes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from simswarm.live.compare.evaluation import MIN_SEEDS
+from simswarm.live.compare.tolerances import EXACT
+from simswarm.live.validate.prediction import Cell, Measure, Prediction
+from simswarm.live.validate.runs import REAL_COLUMNS
+from simswarm.live.validate.validation import Validation
+from simswarm.report.sample import format_bound
+from simswarm.swarm.base.words import plural
+
+MAX_FACTS = 5
+LONGEST_NAME = 44
+WORDS = {True: "predicted", False: "NOT PREDICTED", None: "not evaluated"}
+
+
+def format_validation_report(validation: Validation, *, everything: bool) -> Iterator[str]:
+    """Yield the lines of a validation report, except for the verdict.
+
+    If `everything` is true, the list of differences isn't truncated.
+    """
+    if validation.expectations:
+        yield from _format_table(validation)
+        yield ""
+    yield from _format_run_conditions(validation)
+    facts = validation.differences
+    shown = facts if everything else facts[:MAX_FACTS]
+    if shown:
+        yield from ("", "facts that differ")
+    for fact in shown:
+        text = f"not evaluated, because {fact.doubt}: {fact.text}" if fact.doubt else fact.text
+        yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{text}"
+    if len(shown) < len(facts):
+        yield f"  and {len(facts) - len(shown)} more (-v lists them)"
+    if validation.reasons:
+        yield from ("", "likely reasons")
+        yield from (f"  - {reason}" for reason in validation.reasons)
+
+
+def format_verdict(validation: Validation) -> str:
+    """Format the validation verdict and its summary counts as one line."""
+    found = [expectation.predicted for expectation in validation.expectations]
+    counts = f"{found.count(True)} of {plural(len(found), 'expectation')} predicted"
+    for value, words in ((False, "not predicted"), (None, "not evaluated")):
+        counts += f", {found.count(value)} {words}" if value in found else ""
+    if not found:
+        counts = "the scenario has no expectations: add some under `expect`"
+    if deciding := sum(fact.decides for fact in validation.differences):
+        counts += f"; {plural(deciding, 'fact')} not predicted"
+    if doubtful := sum(bool(fact.doubt) for fact in validation.differences):
+        counts += f"; {plural(doubtful, 'timer')} missed, but not evaluated"
+    if validation.other_settings:
+        counts = f"a real run had a different scenario ({counts})"
+    word = {True: "PREDICTED", False: "NOT PREDICTED", None: "UNDECIDED"}[validation.predicted]
+    return f"{word}  {counts}"
+
+
+def align_columns(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return the rows of a table as indented lines."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return ["  " + "   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def _format_table(validation: Validation) -> Iterator[str]:
+    columns = [column for column in REAL_COLUMNS if column in validation.expectations[0].real]
+    rows = [["", f"simulated, {plural(len(validation.samples), 'seed')}", *columns, ""]]
+    for prediction in validation.expectations:
+        name = (
+            prediction.name
+            if len(prediction.name) <= LONGEST_NAME
+            else prediction.name[: LONGEST_NAME - 1] + "…"
+        )
+        real = [format_real_cell(prediction.real[column], prediction.measure) for column in columns]
+        rows.append([name, format_simulated_cell(prediction), *real, WORDS[prediction.predicted]])
+    head, *body = align_columns(rows)
+    yield head
+    for prediction, line in zip(validation.expectations, body, strict=True):
+        yield line
+        if prediction.real and prediction.reason:
+            yield f"      {prediction.reason}"
+
+
+def format_simulated_cell(prediction: Prediction) -> str:
+    """Format a table cell with the verdicts and the value range of the simulated runs."""
+    values = prediction.simulated.values
+    interval = prediction.measure.text(min(values), max(values)) if values else ""
+    if bounds := prediction.simulated.lower_bounds:
+        bound = format_bound(min(bounds))
+        interval = f"{interval}, {plural(len(bounds), 'seed')} {bound}" if values else bound
+    return f"{_format_verdicts(prediction.simulated)} {interval}".rstrip()
+
+
+def format_real_cell(cell: Cell, measure: Measure) -> str:
+    """Format a table cell with the verdicts and the measured values of the real runs."""
+    values = ", ".join([*map(measure.text, cell.values), *map(format_bound, cell.lower_bounds)])
+    return f"{_format_verdicts(cell)} {values}".rstrip()
+
+
+def _format_verdicts(cell: Cell) -> str:
+    if len(cell.verdicts) <= 1:
+        return cell.verdict or "-"
+    return ", ".join(f"{count} {verdict}" for verdict, count in cell.verdicts.most_common()) + ":"
+
+
+def _format_run_conditions(validation: Validation) -> Iterator[str]:
+    """Yield the tolerances that were used, and the conditions under which the scenario ran."""
+    if not validation.runs:
+        return
+    names: dict[Measure, list[str]] = {}
+    for expectation in validation.expectations:
+        if expectation.measure.tolerance != EXACT and expectation.simulated.values:
+            names.setdefault(expectation.measure, []).append(expectation.name)
+    for measure, own in names.items():
+        tolerance = measure.tolerance
+        yield (
+            f"tolerance  {measure.text(tolerance.below)} below and "
+            f"{measure.text(tolerance.above)} above, plus {tolerance.share:.0%}: {', '.join(own)}"
+        )
+    versions = " and ".join(validation.engine_versions) or "of an unknown version"
+    yield f"engine     Docker Engine {versions}"
+    yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"
+    if len(validation.samples) < MIN_SEEDS:
+        yield f"timers     weren't compared, nor were other facts: that needs {MIN_SEEDS} seeds"
+    if validation.stub_images:
+        yield (
+            f"stubs      {', '.join(validation.stub_images)}: emulated as the scenario describes, "
+            "so your own images weren't tested"
+        )

@@ -1,0 +1,263 @@
+"""Lists the default values that a run assumed, and selects those that can affect its verdict.
+
+    simulation ──> Usage ──> run_assumptions ──> the result, the page, `sensitivity`
+                                  └──> relevant_assumptions ──> the terminal, sweeps, pytest
+
+Values are inferred in `scenario/inference.py`, and varied in `analysis/sweep/`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic import TrafficRunner
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.cluster_assumptions import cluster_assumptions
+from simswarm.scenario.grammar.durations import serialize_distribution
+from simswarm.scenario.inference import InferenceResult
+from simswarm.scenario.loading.write import format_flow_style as one_line
+from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
+from simswarm.scenario.model.applications import NEEDS_TIMEOUT, TAKES, Application
+from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.scenario.services import Services
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
+from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
+
+NETWORK = "cluster.network"
+UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
+IMAGE_ASSUMPTIONS = ("listen", "sigterm", "pull", "start")
+_RUNTIME_SETTINGS = ("listen", "healthy", "stop", "sigterm", "job", "exit.after")
+"""The settings of an image that only a running container uses."""
+
+
+class Usage(Value, frozen=True):
+    """The images and services that a run actually used.
+
+    Images are identified by their keys in the scenario's `images` section.
+    """
+
+    pulled: frozenset[str] = frozenset()
+    """Images that at least one node needed to pull."""
+    started: frozenset[str] = frozenset()
+    checked: frozenset[str] = frozenset()
+    """Images for which at least one container ran a health check."""
+    stopped: frozenset[str] = frozenset()
+    """Images for which at least one container received a stop request."""
+    reached: frozenset[str] = frozenset()
+    """Services that a request was sent to."""
+    launched: frozenset[str] = frozenset()
+    """Images that were pulled or started after time 0, that is, not only while `begin` waited."""
+
+    def __or__(self, other: Usage) -> Usage:
+        return Usage(
+            self.pulled | other.pulled,
+            self.started | other.started,
+            self.checked | other.checked,
+            self.stopped | other.stopped,
+            self.reached | other.reached,
+            self.launched | other.launched,
+        )
+
+
+def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner) -> Usage:
+    """Return the images and services that a run has used so far."""
+
+    def entries(images: Iterable[str]) -> frozenset[str]:
+        return frozenset(find_image_entries(set(images), scenario))
+
+    actions, last_starts = view.truth.image_actions, view.truth.started_last.items()
+    unstarted = [
+        task.spec.container.image
+        for facts in view.committed.services.values()
+        for task in facts.tasks.values()
+        if task.node_id and view.committed.times[task.id].started is None
+    ]
+    return Usage(
+        pulled=entries([*unstarted, *actions["create"]]),
+        started=entries(actions["start"]),
+        checked=entries(actions["check"]),
+        stopped=entries(actions["stop"]),
+        reached=frozenset(name for flow in traffic.flows for name in flow.reached),
+        launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
+    )
+
+
+def find_image_entries(images: Iterable[str], scenario: Scenario) -> Iterator[str]:
+    """Yield each image's key in the `images` section, falling back to its name in the stack.
+
+    Tasks use normalized names, such as `nginx:latest` for `nginx`.
+    """
+    written = {
+        spec.task.container.image for stack in scenario.all_stacks for spec in stack.services
+    }
+    for image in images:
+        entry = find_matching_image_name(image, scenario.images)
+        yield entry if entry in scenario.images else find_matching_image_name(entry, written)
+
+
+def format_image_key(image: str, field: str) -> str:
+    """Return the dotted path of an image setting, in the syntax of the `--set` option."""
+    return f'images["{image}"].{field}'
+
+
+def collect_assumptions(
+    scenario: Scenario, inferred: InferenceResult, usage: Usage
+) -> list[Assumption]:
+    """Return the values that a run had to assume because its scenario doesn't specify them."""
+    assumptions = [
+        *inferred.assumptions,
+        *_find_unknown_calls(scenario, inferred, usage),
+        *_find_image_assumptions(scenario, usage),
+        *_find_dependency_assumptions(scenario, usage),
+        *_find_request_assumptions(inferred, usage),
+        *cluster_assumptions(scenario),
+    ]
+    network = scenario.cluster.network
+    if network.latency is None:
+        assumptions.append(
+            Assumption(
+                NETWORK,
+                network.profile,
+                "latencies come from a preset profile, not from measurements",
+            )
+        )
+    return assumptions
+
+
+def _find_unknown_calls(
+    scenario: Scenario, inferred: InferenceResult, usage: Usage
+) -> Iterator[Assumption]:
+    is_declared = any(
+        application.calls is not None for application in inferred.applications.values()
+    )
+    has_needs = any(application.needs for application in inferred.applications.values())
+    proxies = {flow.through for flow in inferred.flows}
+    services = {spec.name for spec in scenario.services} | usage.reached
+    if len(services - proxies) > 1 and not (is_declared or has_needs):
+        for service in sorted(usage.reached - proxies):
+            yield Assumption(f"applications.{service}.calls", "[]", UNKNOWN_CALLS)
+
+
+def _find_image_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
+    for name in sorted(usage.pulled):
+        image = scenario.images.get(name, ImageBehaviour())
+        measured = _get_measured_times(name, scenario)
+        if name in usage.started and image.listen is None and "listen" not in measured:
+            yield Assumption(format_image_key(name, "listen"), str(serialize_distribution(LISTEN)))
+        if name in usage.started and image.sigterm is None:
+            yield Assumption(format_image_key(name, "sigterm"), SimulatedImage().sigterm)
+        for field in (time for time in image.defaulted_timings if time not in measured):
+            yield Assumption(
+                format_image_key(name, field), str(serialize_distribution(getattr(image, field)))
+            )
+
+
+def _get_measured_times(image: str, scenario: Scenario) -> list[str]:
+    """Return the timings measured in the real swarm for all services that use an image."""
+    known = {} if scenario.copy_of is None else scenario.copy_of.services
+    users = [
+        known.get(spec.name)
+        for spec in scenario.services
+        if known and image in find_image_entries([spec.task.container.image], scenario)
+    ]
+    fields = ("start", "listen") if users else ()
+    return [field for field in fields if all(getattr(user, field, None) for user in users)]
+
+
+def _find_dependency_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
+    """Yield the assumed timeout of each service that waited for its dependencies at startup."""
+    waiting = [
+        name
+        for name, application in scenario.applications.items()
+        if application.needs_timeout is None and "exit" in application.needs.values()
+    ]
+    for service in Services(scenario) if waiting else ():
+        images = (spec.task.container.image for spec in service.versions)
+        if service.name in waiting and usage.started.intersection(
+            find_image_entries(images, scenario)
+        ):
+            key = f"applications.{service.name}.needs_timeout"
+            yield Assumption(key, format_duration(NEEDS_TIMEOUT))
+
+
+def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterator[Assumption]:
+    for service in sorted(usage.reached):
+        application = inferred.applications.get(service, Application())
+        if application.takes is None:
+            yield Assumption(f"applications.{service}.takes", str(serialize_distribution(TAKES)))
+        if application.capacity is None:
+            yield Assumption(f"applications.{service}.capacity", "null", "no limit")
+    for number, flow in enumerate(inferred.flows):
+        if flow.is_from_outside and flow.balancer is None:
+            key = f"traffic.{_format_flow_key(number, flow)}.balancer"
+            yield Assumption(key, one_line(CheckingBalancer().model_dump()))
+
+
+def _format_flow_key(number: int, flow: Flow) -> str:
+    """Return a flow's name if it is valid in a `--set` path, otherwise its index."""
+    return flow.name if flow.name and re.fullmatch(r"[A-Za-z][\w-]*", flow.name) else str(number)
+
+
+def select_relevant_assumptions(
+    assumptions: Iterable[Assumption], scenario: Scenario, usage: Usage
+) -> list[Assumption]:
+    """Return the assumptions of a run that can affect its expectations or its requests."""
+    is_about_tasks = bool(scenario.traffic) or any(map(_depends_on_tasks, scenario.expect))
+    idle = {
+        format_image_key(image, field)
+        for image in usage.pulled
+        for field in (
+            find_unused_settings(image, scenario, usage) if is_about_tasks else IMAGE_ASSUMPTIONS
+        )
+        if field in IMAGE_ASSUMPTIONS
+    }
+    if not (scenario.expect or scenario.traffic):
+        idle.add(NETWORK)
+    return [
+        assumption
+        for assumption in assumptions
+        if assumption.key not in idle
+        and (
+            depends_on_stored_data(scenario)
+            or not re.fullmatch(r"applications\..*\.state", assumption.key)
+        )
+    ]
+
+
+def find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> dict[str, str]:
+    """Return the image settings that had no effect on a run, each with the reason."""
+    if image not in usage.pulled:
+        return dict.fromkeys(("pull", "start", *_RUNTIME_SETTINGS), "no node needed the image")
+    if image not in usage.started:
+        return dict.fromkeys(_RUNTIME_SETTINGS, "no container of the image ran")
+    idle: dict[str, str] = {}
+    # a slow server can fail a health check, or the start of another service, even before time 0
+    is_checked = image in usage.checked and scenario.image(image).healthy is None
+    is_needed = any(application.needs for application in scenario.applications.values())
+    is_asked = bool(scenario.traffic) or any(
+        expectation.availability for expectation in scenario.expect
+    )
+    if not (is_checked or is_needed or is_asked):
+        idle["listen"] = "nothing waited for the image's containers to open their port"
+    if image not in usage.launched and not is_needed:
+        fields = ("pull", "start") if is_checked else ("pull", "start", "listen")
+        idle |= dict.fromkeys(fields, "the image started only before time 0")
+    if image not in usage.stopped:
+        idle |= dict.fromkeys(("stop", "sigterm"), "no container of the image was stopped")
+    return idle
+
+
+def depends_on_stored_data(scenario: Scenario) -> bool:
+    """Return True if any expectation depends on which services are stateful."""
+    return any(expectation.kind == "data_kept" for expectation in scenario.expect)
+
+
+def _depends_on_tasks(expectation: Expectation) -> bool:
+    condition = getattr(expectation.check, "condition", None)
+    if condition is None:
+        return expectation.kind not in ("leader_elected", "raft")
+    return any(path.parts[0] not in ("raft", "time") for path in condition.paths)

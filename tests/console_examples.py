@@ -1,0 +1,56 @@
+"""Runs the commands in the `console` blocks of a page, and compares their output with the page."""
+
+from __future__ import annotations
+
+import io
+import re
+import shlex
+import subprocess
+import sys
+from contextlib import redirect_stderr, redirect_stdout
+from typing import NamedTuple
+
+from simswarm.cli.app import run
+
+CONSOLE_BLOCK = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
+FAILURE = re.compile(r"FAIL|OUTAGE|^DATA | 0 of \d+ pass", re.MULTILINE)
+"""Output that implies exit code 1."""
+
+
+class Example(NamedTuple):
+    """A command and its quoted output, in which `…` stands for omitted text or lines."""
+
+    command: str
+    output: str
+
+    @property
+    def needs_docker(self) -> bool:
+        return self.command.startswith("simswarm live ")
+
+
+def find_examples(page: str) -> list[Example]:
+    return [
+        Example(*text.split("\n", 1))
+        for block in CONSOLE_BLOCK.findall(page)
+        for text in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]
+    ]
+
+
+def check_example(example: Example) -> None:
+    """Run a command in the current directory, and assert its output and exit code."""
+    program, *arguments = shlex.split(example.command)
+    if program == "simswarm":
+        terminal = io.StringIO()
+        with redirect_stdout(terminal), redirect_stderr(terminal):
+            code = run(arguments)
+        output = terminal.getvalue()
+    else:
+        command = [sys.executable, "-m", program, *arguments]
+        process = subprocess.run(command, capture_output=True, text=True, check=False)
+        code, output = process.returncode, process.stdout
+    pattern = "".join(
+        r"(?:.*\n)*" if line == "…" else re.escape(line).replace("…", ".*") + r"\n"
+        for line in example.output.splitlines()
+    )
+    assert re.fullmatch(pattern, output), output
+    assert code == (1 if FAILURE.search(example.output) else 0), example.command

@@ -1,0 +1,206 @@
+"""External CAs sign certificates, cross-sign new roots, and can fail."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import HOUR, SECOND
+from simswarm.swarm.manager.ca.external_ca import MAX_RESPONSE_BYTES, TIMEOUT
+from simswarm.swarm.manager.ca.rotation import NOT_CROSS_SIGNED_TEXT, TWO_EXTERNAL_TEXT
+from simswarm.swarm.model.objects import Issuance, Node
+from simswarm.swarm.model.specs import ExternalCA
+from simswarm.swarm.pki.certificates import Authority, create_root
+from simswarm.swarm.pki.keys import encode_key_pem
+from simswarm.swarm.pki.verify import identify, verify
+from simswarm.swarm.wire.control import CallFailed, UpdateCluster
+from simswarm.worlds.sim.external_cas import SimulatedCA
+from simswarm.worlds.sim.machine.clock import WALL_EPOCH
+from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
+from tests.swarm.node.test_root_rotation import ready, swarm, update
+
+URL = "https://ca.example/api/v1/cfssl/sign"
+ABROAD, ELSEWHERE = (create_root(Entropy(seed), WALL_EPOCH) for seed in (7, 8))
+NEEDED = "there must be at least one valid, reachable external CA corresponding to the {} CA"
+
+
+def with_signer(world, authority: Authority | None = None) -> SimulatedCA:
+    """A signer at `URL`; without an authority of its own it has a copy of the swarm's key."""
+    root_ca = cluster(world).root_ca
+    own_root = Authority(root_ca.certificate, root_ca.key)
+    signer = SimulatedCA(authority or own_root, root_ca.certificate + ABROAD.certificate)
+    world.external_cas.by_host["ca.example"] = signer
+    return signer
+
+
+def moved_abroad(workers: int = 1):
+    """A swarm whose root's key is outside."""
+    world = swarm(workers)
+    signer = with_signer(world, ABROAD)
+    mine = ExternalCA(URL, ABROAD.certificate)
+    answer = update(world, signing_certificate=ABROAD.certificate, external_cas=(mine,))
+    assert not isinstance(answer, CallFailed), answer
+    run(world, 40 * SECOND)
+    return world, signer
+
+
+def said(answer) -> str:
+    assert isinstance(answer, CallFailed)
+    return answer.message
+
+
+def test_crt38_an_external_ca_signs_instead_of_the_manager():
+    world = founded()
+    signer = with_signer(world)
+    update(world, external_cas=(ExternalCA(URL),), certificate_lifetime=HOUR)
+    add(world, "w1")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w1"}
+    proven = verify(own(world, "w1").chain, signer.authority.certificate, WALL_EPOCH + world.now)
+    assert proven.not_after > WALL_EPOCH + 24 * HOUR, "how long, the signer decides"
+
+
+@pytest.mark.parametrize(
+    ("trouble", "why"),
+    [
+        ({"down": True}, "connection refused"),
+        ({"delay": TIMEOUT + 1}, "deadline exceeded"),
+        ({"padding": MAX_RESPONSE_BYTES}, "unable to parse JSON response"),
+        ({"trust": ELSEWHERE.certificate}, "bad certificate"),
+        ({"authority": ELSEWHERE}, "unknown authority"),
+    ],
+)
+def test_crt38_slow_and_overlong_responses_are_errors_and_tried_again(trouble, why):
+    world = founded()
+    signer = with_signer(world)
+    sound = {name: getattr(signer, name) for name in trouble}
+    update(world, external_cas=(ExternalCA(URL),))
+    for name, value in trouble.items():
+        setattr(signer, name, value)
+    world.mark_origin()
+    add(world, "w1")
+    run(world, 8 * SECOND)
+    states = [node.certificate.state for node in world.host("m1").node.manager.store.find(Node)]
+    assert sorted(states) == [Issuance.PENDING, Issuance.ISSUED]
+    messages = [
+        dict(record.fields)["message"] for record in world.trace if record.kind == "ca.signer"
+    ]
+    assert messages
+    assert all(why in message for message in messages)
+    for name, value in sound.items():
+        setattr(signer, name, value)
+    run(world, 11 * SECOND)
+    assert ready(world) == {"m1", "w1"}
+
+
+def test_crt38_the_second_of_two_signers_is_asked_when_the_first_is_gone():
+    world = founded()
+    with_signer(world)
+    update(world, external_cas=(ExternalCA("https://gone.example"), ExternalCA(URL)))
+    add(world, "w1")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w1"}
+
+
+def test_a_signer_for_another_root_is_left_alone():
+    world = founded()
+    with_signer(world).down = True
+    update(world, external_cas=(ExternalCA(URL, ABROAD.certificate),))
+    add(world, "w1")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w1"}
+
+
+def test_the_root_moves_out_of_the_swarm_and_nobody_is_cut_off():
+    world, _ = moved_abroad()
+    root_ca = cluster(world).root_ca
+    assert (root_ca.certificate, root_ca.key, root_ca.rotation) == (ABROAD.certificate, b"", None)
+    add(world, "w9")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w0", "w9"}
+    for name in ("m1", "w0", "w9"):
+        assert verify(own(world, name).chain, ABROAD.certificate, WALL_EPOCH + world.now)
+
+
+def test_during_a_move_to_an_external_root_nodes_with_the_old_root_trust_the_others():
+    world = swarm(1)
+    old = cluster(world).root_ca
+    with_signer(world, ABROAD)
+    world.partition([["w0"], ["m1"]])
+    mine = ExternalCA(URL, ABROAD.certificate)
+    update(world, signing_certificate=ABROAD.certificate, external_cas=(mine,))
+    run(world, 20 * SECOND)
+    chain = own(world, "m1").chain
+    for root in (ABROAD.certificate, old.certificate):
+        assert verify(chain, root, WALL_EPOCH + world.now)
+    world.heal()
+    run(world, 60 * SECOND)
+    assert cluster(world).root_ca.certificate == ABROAD.certificate
+
+
+def test_crt38_the_external_root_cross_signs_its_successor():
+    world, signer = moved_abroad()
+    update(world, force_rotation=1)
+    rotation = cluster(world).root_ca.rotation
+    assert rotation.key
+    chain = rotation.cross_signed
+    assert verify(own(world, "w0").chain, ABROAD.certificate, WALL_EPOCH + world.now)
+    assert chain not in (b"", rotation.certificate)
+    run(world, 40 * SECOND)
+    assert cluster(world).root_ca.certificate == rotation.certificate
+    signer.down = True  # it is no longer needed
+    add(world, "w9")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w0", "w9"}
+
+
+def test_an_operation_that_needs_an_external_ca_is_refused_without_one():
+    world = swarm(0)
+    mine = ExternalCA(URL, ABROAD.certificate)
+    wanted = {"signing_certificate": ABROAD.certificate, "external_cas": (mine,)}
+    assert NEEDED.format("desired") in said(update(world, **wanted)), "nobody is there"
+    with_signer(world, ELSEWHERE)
+    assert NEEDED.format("desired") in said(update(world, **wanted)), "it is somebody else"
+    assert cluster(world).root_ca.rotation is None
+    world, signer = moved_abroad(0)
+    before = cluster(world)
+    assert NEEDED.format("current") in said(update(world, external_cas=()))
+    another = ExternalCA(URL, ELSEWHERE.certificate)
+    both = {"external_cas": (mine, another), "signing_certificate": ELSEWHERE.certificate}
+    assert said(update(world, **both)) == TWO_EXTERNAL_TEXT
+    signer.down = True
+    assert NEEDED.format("current") in said(update(world, task_history_limit=3))
+    signer.down, signer.padding = False, MAX_RESPONSE_BYTES
+    assert said(update(world, force_rotation=1)) == NOT_CROSS_SIGNED_TEXT
+    assert cluster(world) == before
+    key = {"signing_certificate": ABROAD.certificate, "signing_key": encode_key_pem(ABROAD.key)}
+    assert not isinstance(update(world, external_cas=(), **key), CallFailed), "the key comes in"
+    assert cluster(world).root_ca.key == ABROAD.key
+
+
+def test_crt39_the_connection_to_an_external_ca_uses_the_newest_credentials():
+    world = founded()
+    first = own(world, "m1").chain
+    update(world, force_rotation=1)
+    run(world, 40 * SECOND)
+    signer = with_signer(world)
+    assert not identify("m1", first, signer.trust, WALL_EPOCH + world.now).node_id
+    update(world, external_cas=(ExternalCA(URL),))
+    add(world, "w1")
+    run(world, 2 * SECOND)
+    assert ready(world) == {"m1", "w1"}
+
+
+def test_requests_waiting_for_an_external_ca_get_a_response_when_leadership_is_lost():
+    world, signer = moved_abroad(0)
+    signer.delay = 4 * SECOND
+    manager = world.host("m1").node.manager
+    answers: list = []
+    found = cluster(world)
+    request = UpdateCluster(found.id, found.meta.version, found.spec)
+    world.call("m1", request, answers.append, 20 * SECOND)
+    run(world, SECOND)
+    assert answers == []
+    manager.on_leadership_lost()
+    run(world, SECOND)
+    assert "no longer leads" in said(answers[0])
