@@ -90,4 +90,4 @@ def _format_record(record: dict[str, Any] | None) -> str:
         return "(no more records)"
     fields = {key: value for key, value in record.items() if key not in ("t", "node", "kind")}
     words = " ".join(f"{key}={value}" for key, value in fields.items() if value not in (None, ""))
-    return f"{record['kind']} {record['node']} {words}"
+    return f"{record['t']:.3f} s  {record['kind']} {record['node']} {words}"

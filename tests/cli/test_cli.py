@@ -305,7 +305,7 @@ def test_diff_of_a_fork_names_the_event(cli):
     code, out, _ = cli("diff", "--last")
     assert code == 0
     assert out.startswith("first difference   12.000 s")
-    assert "event  id=fork action=pause" in out
+    assert "12.000 s  event  id=fork action=pause" in out
     found = json.loads(cli("diff", "--last", "--format", "json")[1])
     assert found["first_difference"]["t"] == 12.0
 
