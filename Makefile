@@ -8,24 +8,28 @@ PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
 # The longer suite has one part for each use case, and `core` for everything else.
-USES := analysis hunt lab live serve testing
+USES := analysis hunt lab live play serve testing
 PARTS := core $(USES)
 TESTS.analysis := tests/analysis tests/cli/test_cli_audit.py tests/cli/test_sweep_and_plot.py
 TESTS.hunt     := tests/hunt tests/cli/test_cli_hunt.py tests/cli/test_cli_shrink.py
 TESTS.lab      := tests/lab
 TESTS.live     := tests/live
+TESTS.play     := tests/play
 TESTS.serve    := tests/serve
 TESTS.testing  := tests/testing
 TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
 SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 
-.PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
+.PHONY: demo play test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
   figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
 	@echo
 	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # exit code 1: findings
+
+play: $(VENV)/.play
+	$(BIN)/simswarm play
 
 # Live tests run in real time, so they get a core of their own while lint uses the other core.
 test: $(VENV)/.test
@@ -127,10 +131,15 @@ $(VENV)/.demo: $(VENV)/bin/python requirements.lock pyproject.toml
 	$(PIP) install --no-deps --no-build-isolation --editable .
 	touch $@
 
+$(VENV)/.play: $(VENV)/bin/python requirements-play.lock pyproject.toml
+	$(PIP) install --require-hashes -r requirements-play.lock
+	$(PIP) install --no-deps --no-build-isolation --editable .
+	touch $@ $(VENV)/.demo
+
 $(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements-test.lock
 	$(PIP) install --no-deps --no-build-isolation --editable .
-	touch $@ $(VENV)/.demo
+	touch $@ $(VENV)/.demo $(VENV)/.play
 
 # The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
@@ -138,6 +147,7 @@ LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes
 lock: $(VENV)/bin/python
 	$(PIP) install uv
 	$(LOCK) --extra build -o requirements.lock
+	$(LOCK) --extra build --extra play -o requirements-play.lock
 	$(LOCK) --extra dev -o requirements-test.lock
 
 clean:

@@ -54,7 +54,9 @@ SIDEBAR = {
         "docs/how-to/formal",
     ],
     "Teachers and students": [
+        "docs/how-to/playground",
         "docs/how-to/teaching",
+        "docs/how-to/lessons",
         "notebooks/*",
         "docs/how-to/lab-programs",
         "The Raft implementation <simswarm/swarm/raft/README>",

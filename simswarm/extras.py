@@ -30,6 +30,7 @@ EXTRAS = {
     "pyarrow": "data",
     "starlette": "serve",
     "uvicorn": "serve",
+    "bashkit": "play",
 }
 """The extra that installs each optional package. `pyproject.toml` has the versions."""
 

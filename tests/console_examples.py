@@ -8,7 +8,9 @@ import shlex
 import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
+from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 
 from simswarm.cli.app import run
 
@@ -38,10 +40,12 @@ def find_examples(page: str) -> list[Example]:
 
 def check_example(example: Example) -> None:
     """Run a command in the current directory, and assert its output and exit code."""
-    program, *arguments = shlex.split(example.command)
+    command_line, _, input_file = example.command.partition(" < ")
+    program, *arguments = shlex.split(command_line)
     if program == "simswarm":
         terminal = io.StringIO()
-        with redirect_stdout(terminal), redirect_stderr(terminal):
+        stdin = io.StringIO(Path(input_file).read_text() if input_file else "")
+        with redirect_stdout(terminal), redirect_stderr(terminal), patch("sys.stdin", stdin):
             code = run(arguments)
         output = terminal.getvalue()
     else:

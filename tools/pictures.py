@@ -3,7 +3,7 @@
     python -m tools.pictures
 
 The pictures show the scenarios that the pages print. They are committed, so that the pages have
-them without a build. The pictures of the viewer need Chromium or Chrome.
+them without a build. The pictures of the viewer and the playground need Chromium or Chrome.
 """
 
 from __future__ import annotations
@@ -23,16 +23,22 @@ from playwright.sync_api import sync_playwright
 import simswarm
 from simswarm.cli.app import run as command
 from simswarm.files.userfiles import replace_atomically
+from simswarm.play.lessons import load_lesson
+from tests.play.web.served import served_page
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
-EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py))\n.*?)^```", re.MULTILINE | re.DOTALL)
+EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py|sh))\n.*?)^```", re.MULTILINE | re.DOTALL)
+JOIN_FIFTH_NODE = (
+    "ssh node5 docker swarm join --token $(docker swarm join-token -q worker) node1:2377"
+)
+SECOND_SERVICE = "docker service create --name cache --mode global redis"
 
 
 def write_examples(page: Path, folder: Path) -> None:
-    """Write each code block that starts with `# NAME.yaml` or `# NAME.py` to that file."""
+    """Write each code block that starts with a comment such as `# NAME.yaml` to that file."""
     for text, name in EXAMPLE_FILE.findall(page.read_text()):
         with replace_atomically(folder / name) as file:
             file.write(text.encode())
@@ -55,6 +61,24 @@ def screenshot(page: Path, browser: str, part: str = "") -> bytes:
         return tab.locator(part).screenshot() if part else tab.screenshot()
 
 
+def screenshot_playground(browser: str) -> bytes:
+    """Return a PNG of the playground in a lesson. The paused clock makes it reproducible."""
+    failover = load_lesson("failover")
+    setup = (*failover.setup, JOIN_FIFTH_NODE, SECOND_SERVICE)
+    lesson = failover.model_copy(update={"nodes": (*failover.nodes, "node5"), "setup": setup})
+    with served_page(lessons=[lesson]) as server, sync_playwright() as playwright:
+        server.call("lesson", position=0)
+        server.run("sim speed 0; clear")  # A paused clock makes the steps run without waiting.
+        for step in lesson.steps[:3]:
+            server.run(step.command, step.node)
+        chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
+        tab = chromium.new_page(viewport={"width": 1366, "height": 768})
+        tab.set_default_timeout(120_000)
+        tab.goto(server.url)
+        tab.wait_for_selector(".node.off .task.abandoned")
+        return tab.screenshot(animations="disabled")
+
+
 def save(png: bytes, name: str) -> None:
     """Save a picture with 256 colours, which keeps it small."""
     with replace_atomically(PICTURES / name) as file:
@@ -74,12 +98,16 @@ def main() -> None:
         save(render(table.plot("converged").figure), "convergence.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
-            print("viewer.png and calls.png are kept as they are: install chromium to draw them")
+            print(
+                "playground.png, viewer.png and calls.png are kept as they are: "
+                "install chromium to draw them"
+            )
             return
         page = simswarm.run("outage.yaml").view(at="45s").save(Path("outage.html"))
         save(screenshot(page, browser), "viewer.png")
         page = simswarm.run("shop.yaml").view(at="20s").save(Path("shop.html"))
         save(screenshot(page, browser, ".calls"), "calls.png")
+        save(screenshot_playground(browser), "playground.png")
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [core, analysis, hunt, lab, live, serve, testing]
+        part: [core, analysis, hunt, lab, live, play, serve, testing]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -29,6 +29,7 @@ GROUPS = {
     },
     "One run": {
         "demo": "demo:demo",
+        "play": "play:play",
         "run": "run:run",
         "replay": "replay:replay",
         "view": "view:view",

@@ -1,4 +1,4 @@
-"""`simswarm explain`: explains the scheduling of a task, or the route of a request."""
+"""`simswarm explain`: explains the path of a task, or the route of a request."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from simswarm.cli.bundles import BUNDLE, count_requests, open_bundle, translate_
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.run import parse_duration_option
 from simswarm.cli.state import print_result, print_text, put
-from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from simswarm.report.task_path import TaskPath
     from simswarm.runner.explain import Explanation
-    from simswarm.swarm.manager.scheduler.explain import Candidate, Decision
+    from simswarm.swarm.base.trace import TraceRecord
+    from simswarm.swarm.manager.scheduler.explain import Decision
 
 
 @handle_errors
@@ -39,9 +42,10 @@ def explain(
         ),
     ] = None,
 ) -> None:
-    """Explain the placement of a task, or the route of a request.
+    """Explain the path of a task, or the route of a request.
 
-    For a task, shows why it was placed on its node or why it is pending, with the scheduler's
+    For a task, shows the time and decision of each component: API, orchestrator, allocator,
+    scheduler, dispatcher, worker and executor. For a simulated run, it also shows the scheduler's
     filter results and ranking for every node. For a request, shows its route and all calls that it
     caused.
 
@@ -60,12 +64,31 @@ def explain(
             f"expected 'task' or 'request', found '{what}'; try: simswarm explain last task web.3"
         )
     opened = open_bundle(bundle)
-    if "live" in opened.result:
-        raise InvalidUsage("a live run can't be replayed; explain a task of a simulated run")
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
     moment = end if at is None else min(end, parse_duration_option(at, "--at"))
+    if "live" in opened.result:
+        # A live run can't be replayed, so only its trace is available.
+        with translate_bundle_errors(opened):
+            records = opened.trace()
+        _explain_recorded_task((record for record in records if record.t <= moment), name)
+        return
     explanation = explain_task(load_locked(opened.lock), name, moment)
     print_result(_encode_explanation(explanation), lambda: _print_explanation(explanation))
+
+
+def _explain_recorded_task(records: Iterable[TraceRecord], name: str) -> None:
+    from simswarm.report.task_path import TaskPaths, format_task_path, summarize_task
+
+    path = TaskPaths(records).find(name)
+    result = {
+        "task": name,
+        "id": path.id,
+        "state": path.state,
+        "desired": path.desired,
+        "node": path.node or None,
+        "path": _encode_path(path),
+    }
+    print_result(result, lambda: print_text(summarize_task(path), *format_task_path(path)))
 
 
 def _explain_request(bundle: str, number: str) -> None:
@@ -94,11 +117,14 @@ def _explain_request(bundle: str, number: str) -> None:
 
 
 def _print_explanation(explanation: Explanation) -> None:
+    from simswarm.report.task_path import format_task_path
+
     where = f" on {explanation.node}" if explanation.node else ""
     print_text(
         f"{explanation.name} at {explanation.at / 1e9:.1f} s: {explanation.state}{where} since "
         f"{explanation.since / 1e9:.1f} s ({explanation.error or explanation.message})"
     )
+    print_text("", *format_task_path(explanation.path), "")
     decision = explanation.decision
     if decision is None:
         print_text("  not scheduled yet: there is no leader, or the task is still new")
@@ -114,50 +140,9 @@ def _describe_decision(explanation: Explanation, decision: Decision) -> str:
         if decision.reason:
             return f"preassigned to this node, which can't run it: {decision.reason}"
         return f"preassigned to this node, and confirmed at {explanation.decided / 1e9:.1f} s"
-    fitting = sum(candidate.fits for candidate in decision.candidates)
-    nodes = plural(len(decision.candidates), "node")
-    fit = f"{fitting} of {nodes} {'was' if fitting == 1 else 'were'} eligible"
-    chosen = next((candidate for candidate in decision.candidates if candidate.chosen), None)
-    if chosen is None:
-        return f"{fit}: the task stays pending"
-    return (
-        f"placed at {explanation.decided / 1e9:.1f} s: {fit}, {_explain_choice(chosen, decision)}"
-    )
-
-
-def _explain_choice(chosen: Candidate, decision: Decision) -> str:
-    """Return the reason why the scheduler preferred the chosen node to the other eligible nodes."""
-    others = [
-        candidate for candidate in decision.candidates if candidate.fits and not candidate.chosen
-    ]
-    if not others:
-        return "so there was no alternative"
-    if decision.preferences:
-        others = [
-            candidate
-            for candidate in others
-            if candidate.preference_values == chosen.preference_values
-        ]
-        group = "/".join(chosen.preference_values) or "(no label)"
-        place = f"the spread preference selected group {group}"
-        if not others:
-            return place
-        return f"{place}, in which this node {_describe_deciding_rank(chosen, others)}"
-    return f"it {_describe_deciding_rank(chosen, others)}"
-
-
-def _describe_deciding_rank(chosen: Candidate, others: list[Candidate]) -> str:
-    levels = (
-        ("failures", "had the fewest recent failures"),
-        ("service_tasks", "had the fewest tasks of the service"),
-        ("all_tasks", "had the fewest tasks"),
-    )
-    for field, words in levels:
-        own = getattr(chosen, field)
-        others = [candidate for candidate in others if getattr(candidate, field) == own]
-        if not others:
-            return words
-    return f"was chosen at random from the {len(others) + 1} best"
+    if any(candidate.chosen for candidate in decision.candidates):
+        return f"placed at {explanation.decided / 1e9:.1f} s: {decision.describe()}"
+    return f"{decision.describe()}: the task stays pending"
 
 
 def _format_table(decision: Decision) -> list[str]:
@@ -191,6 +176,19 @@ def _format_table(decision: Decision) -> list[str]:
     ]
 
 
+def _encode_path(path: TaskPath) -> list[dict[str, Any]]:
+    return [
+        {
+            "component": step.component,
+            "status": step.status,
+            "at": step.t / 1e9 if step.is_recorded else None,
+            "node": step.node or None,
+            "decision": step.text or None,
+        }
+        for step in path.list_steps()
+    ]
+
+
 def _encode_explanation(explanation: Explanation) -> dict[str, Any]:
     decision = explanation.decision
     result: dict[str, Any] = {
@@ -203,6 +201,7 @@ def _encode_explanation(explanation: Explanation) -> dict[str, Any]:
         "since": explanation.since / 1e9,
         "message": explanation.message,
         "error": explanation.error,
+        "path": _encode_path(explanation.path),
         "decided": None,
     }
     if decision is not None:

@@ -45,6 +45,8 @@ def print_header(scenario: Scenario, seed: int, *, predict: bool = False) -> Non
     """
     cluster = scenario.cluster
     size = f"{plural(cluster.managers, 'manager')}, {plural(cluster.workers, 'worker')}"
+    if cluster.names is not None:
+        size = plural(len(cluster.names), "machine")
     network = (scenario.hunt or {}).get("network", cluster.network.profile)
     parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
     if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):

@@ -115,7 +115,7 @@ def view(
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
     path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
     print_result({"page": str(path)}, lambda: put(str(path)))
-    if save is None and _has_display():
+    if save is None and has_display():
         import webbrowser
 
         webbrowser.open(path.resolve().as_uri())
@@ -219,6 +219,7 @@ def _read_with_full_trace(bundle: Bundle) -> Recording:
     return replace(again.recording(), command=bundle.command)
 
 
-def _has_display() -> bool:
+def has_display() -> bool:
+    """Return True if this process can probably open a graphical browser."""
     desktop = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
     return desktop or (sys.platform in ("darwin", "win32") and "SSH_CONNECTION" not in os.environ)

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias, TypeVar
 
-from simswarm.swarm.base.errors import SimswarmError, Unsupported
+from simswarm.swarm.base.errors import SimswarmError
 
 T = TypeVar("T")
 Kind: TypeAlias = Literal["text", "switch", "filter"]
@@ -35,6 +35,10 @@ class UsageError(SimswarmError):
         """
         super().__init__(message)
         self.word = word
+
+
+class HelpRequested(Exception):
+    """Raised for `--help` or `-h`, which ends the parsing of a command line."""
 
 
 class BadValue(ValueError):
@@ -77,6 +81,8 @@ class Flag(NamedTuple):
     """False if the flag exists in Docker, but simswarm refuses commands that use it."""
     check: Callable[[str], object] | None = None
     """A validator that runs during flag parsing, so its errors are reported before all others."""
+    help: str = ""
+    """The description that `--help` prints."""
 
     def refuse(self, value: str, reason: object) -> UsageError:
         """Return Docker's usage error for an invalid value of this flag."""
@@ -165,12 +171,12 @@ def make_choice_parser(
     return read
 
 
-DETACH = Flag("detach", "switch", "d")
-FILTER = Flag("filter", "filter", "f")
-FORCE = Flag("force", "switch", "f")
-FORMAT = Flag("format")
-PRETTY = Flag("pretty", "switch")
-QUIET = Flag("quiet", "switch", "q")
+DETACH = Flag("detach", "switch", "d", help="Return without waiting for the result")
+FILTER = Flag("filter", "filter", "f", help="Select only the matches of KEY=VALUE")
+FORCE = Flag("force", "switch", "f", help="Skip the safety checks")
+FORMAT = Flag("format", help="Print with a Go template")
+PRETTY = Flag("pretty", "switch", help="Print text instead of JSON")
+QUIET = Flag("quiet", "switch", "q", help="Print only the essential output, such as IDs")
 
 
 class FlagSet:
@@ -197,6 +203,7 @@ class FlagSet:
 
         Raises:
             UsageError: A flag is unknown or malformed, or has an invalid value.
+            HelpRequested: The words contain `--help`.
         """
         given: dict[str, list[str]] = {}
         rest: list[str] = []
@@ -225,9 +232,7 @@ class FlagSet:
             raise UsageError(f"bad flag syntax: {word}", word)
         flag = self.by_name.get(name)
         if name == "help":
-            raise Unsupported(
-                "--help is not supported: docs/reference/docker-cli.md lists all flags"
-            )
+            raise HelpRequested
         if flag is None:
             raise UsageError(f"unknown flag: --{name}", word)
         if not equals:
@@ -246,6 +251,8 @@ class FlagSet:
         while letters:
             letter, letters = letters[0], letters[1:]
             flag = self._by_shorthand.get(letter)
+            if flag is None and letter == "h":
+                raise HelpRequested
             if flag is None:
                 raise UsageError(f"unknown shorthand flag: '{letter}' in {word}", word)
             if letters.startswith("="):

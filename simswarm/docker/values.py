@@ -33,6 +33,7 @@ MAX_REPLICAS = 100_000
 
 Simulating a service of this size takes minutes and a gigabyte of memory.
 """
+TOO_MANY_REPLICAS = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
 _INT_MIN = -(2**63)
 _UNITS = {
     "ns": 1,
@@ -142,7 +143,7 @@ def parse_replicas(text: str, base: int = 0) -> int:
     """
     count = unsigned(text, base)
     if count > MAX_REPLICAS:
-        raise Unsupported(f"more than {MAX_REPLICAS:,} replicas of a service are not supported")
+        raise Unsupported(TOO_MANY_REPLICAS)
     return count
 
 

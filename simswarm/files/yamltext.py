@@ -396,9 +396,9 @@ def _convert_syntax_error(error: MarkedYAMLError, document: Document) -> Problem
     return document.problem(code, message, place, suggest_syntax_fix(message))
 
 
-def suggest_syntax_fix(message: str) -> str:
-    """Return a hint for a YAML parser's error message, or an empty string if there is none."""
-    if "\\t" in message or "tab character" in message:
+def suggest_syntax_fix(message: str, found: str = "") -> str:
+    """Return a hint, or an empty string, for a YAML parser's error at the character `found`."""
+    if found == "\t" or "\\t" in message or "tab character" in message:
         return "indent with spaces, not with tabs"
     if any(words in message for words in ("cannot start any token", "alias", "anchor", "tag")):
         return _QUOTE_HINT

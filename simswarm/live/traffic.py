@@ -78,7 +78,7 @@ class LiveTraffic(TrafficRunner):
         self._notes: list[str] = []
         world.observers.append(self._tasks)
 
-    def prepare(self) -> None:
+    def prepare(self, *, has_single_requests: bool) -> None:
         """Prepare the flows, and check whether the hosts have IPVS for load balancing."""
         has_needs = any(application.needs for application in self._view.applications.values())
         if (self.flows or has_needs) and self._live.record.kind == "docker":
@@ -87,7 +87,7 @@ class LiveTraffic(TrafficRunner):
             )
         if has_needs and self._is_ipvs_missing:
             self._check_virtual_ip_dependencies(None)
-        super().prepare()
+        super().prepare(has_single_requests=has_single_requests)
 
     def _check_virtual_ip_dependencies(self, _: None) -> None:
         """Abort the run if a service depends on a virtual IP that the kernel can't provide."""

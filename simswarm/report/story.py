@@ -105,6 +105,9 @@ class Story:
         self._managers: dict[str, None] = {}
         self._dropped: dict[str, set[str]] = {}
         """Node → the nodes that have dropped it from their gossip group."""
+        self._network_faults: set[int] = set()
+        """The ids of the network faults that have not been healed as a whole."""
+        self._nodes: set[str] = set()
         self._up = raft_alone
         self._repeat_counts: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
@@ -146,6 +149,9 @@ class Story:
             "volume.plugin": self._on_volume_operation,
             "task.awaits": self._on_task_awaiting_volume,
             **dict.fromkeys(SENTENCES, self._on_context_free_record),
+            "network.partition": self._on_network_fault,
+            "network.link": self._on_network_fault,
+            "network.heal": self._on_network_heal,
         }
 
     def tell(self, records: Iterable[TraceRecord]) -> list[Line]:
@@ -158,6 +164,8 @@ class Story:
     def on_record(self, record: TraceRecord) -> None:
         """Process one record, and add any lines that result from it."""
         handler = self._handlers.get(record.kind)
+        if record.kind == "process.boot":
+            self._nodes.add(record.node)
         if record.kind in COMMITTED_KINDS:
             self._indexes[record.get("index", 0)] = None
             if len(self._indexes) > RECENT_INDEXES:
@@ -198,6 +206,28 @@ class Story:
         text = SENTENCES[record.kind](record)
         if text:
             self._add_line(record.t, text)
+
+    def _on_network_fault(self, record: TraceRecord) -> None:
+        self._network_faults.add(record.get("fault"))
+        self._on_context_free_record(record)
+
+    def _on_network_heal(self, record: TraceRecord) -> None:
+        """Report what has healed, which may be only a part of the network."""
+        text, targets = SENTENCES[record.kind](record), record.get("targets")
+        if groups := record.get("groups"):
+            text += " between " + " and ".join(group.replace(",", " ") for group in groups)
+        elif record.get("fault") is not None:
+            self._network_faults.discard(record.get("fault"))
+            text = "a network fault ends" if self._network_faults else text
+        elif self._nodes.issubset(targets):
+            self._network_faults.clear()
+        else:
+            text += f" for {' '.join(targets)}"
+        self._add_line(record.t, text)
+
+    def advance(self, now: Instant) -> None:
+        """Add the lines that are due at the time `now`, in a run that is still in progress."""
+        self._services.report_due_changes(now)
 
     def close(self) -> None:
         """Add and complete the lines that are still pending at the end of the run."""
@@ -344,8 +374,10 @@ class Story:
             self._leader = node
         elif node == self._leader:
             if node not in self._down:
-                self._add_line(record.t, f"{node} steps down")
+                self._add_line(record.t, describe_step_down(record))
             self._record_leader_loss(record.t)
+        elif record.get("cause") and self._leader:  # a successor was elected in the meantime
+            self._add_line(record.t, describe_step_down(record))
         elif role == "follower" and node in self._down:
             del self._down[node]
             self._add_line(record.t, f"{node} is back, now follower")
@@ -353,9 +385,8 @@ class Story:
     def _record_leader_loss(self, t: Instant) -> None:
         self._leader = ""
         if self._no_leader_line is None:
-            self._no_leader_line = Line(
-                t, "", alarm=True, without_outcome=self._describe_no_leader("")
-            )
+            text = self._describe_no_leader("")
+            self._no_leader_line = Line(t, text, alarm=True, without_outcome=text)
             self.lines.append(self._no_leader_line)
 
     # ── processes, network, nodes ────────────────────────────────────────────────────────────
@@ -497,6 +528,20 @@ def format_span(duration: Duration) -> str:
     return f"{minutes}m{rest:02d}s"
 
 
+def describe_step_down(record: TraceRecord) -> str:
+    """Describe that a leader steps down, with the reason if the record has one."""
+    subject, term = record.get("subject"), record.get("term")
+    reasons = {
+        "higher_term": f"it sees the higher term {term} in a message from {subject}",
+        "transfer": f"it transfers leadership to {subject}",
+        "no_quorum": "it has lost contact with the quorum",
+        "removed": "it is no longer a voter in the Raft group",
+        "new_cluster": "it is forced to form a new cluster",
+    }
+    reason = reasons.get(record.get("cause"))
+    return f"{record.node} steps down" + (f": {reason}" if reason else "")
+
+
 def describe_crash(record: TraceRecord) -> str:
     """Describe the crash or the stop of a node."""
     node, why = record.node, truncate_to_one_line(str(record.get("reason") or ""))
@@ -616,6 +661,14 @@ def _describe_timer_delay(record: TraceRecord) -> str:
     return f"timers of {record.node} are {f'{late} late' if late else 'on time'}"
 
 
+def _describe_response(record: TraceRecord) -> str:
+    request = f"the request to {record.node}:{record.get('port')}"
+    if error := record.get("error"):
+        cause = record.get("cause")
+        return f"{request} fails: {error}" + (f" ({cause})" if cause else "")
+    return f"{record.get('answerer')} on {record.get('target')} responds to {request}"
+
+
 SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "process.power": lambda record: (
         f"{record.node} is switched {'on' if record.get('on') else 'off'}"
@@ -638,6 +691,7 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
         f"the start of a task of {record.get('service')} on {record.node} was interrupted: "
         "the task counts as running, healthy or not, but gets no DNS name and no requests"
     ),
+    "traffic.response": _describe_response,
     "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
     "clock.fault": lambda record: f"clock of {record.node} {describe_clock(record)}",
 }

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, get_line_style, new_figure
 from simswarm.report.story import truncate_to_one_line
+from simswarm.swarm.model.image_names import shorten_digest
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -98,7 +99,7 @@ def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: flo
             hatch=HATCHES[number % len(HATCHES)],
             edgecolor="white",
             linewidth=0,
-            label=re.sub(r"@sha256:(.{12}).*", r"@\1", image) or service,
+            label=shorten_digest(image) or service,
         )
         below = above
     axes.step(instants, below, where="post", color="black", linewidth=1)

@@ -48,8 +48,10 @@ from simswarm.swarm.wire.control import (
     Result,
     UpdateNode,
 )
+from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.clock import ClockModel
+from simswarm.worlds.sim.machine.volumes import LocalVolume
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
 
@@ -124,6 +126,7 @@ def build_world(
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
     world.images.runs_commands = scenario.cluster.commands
+    world.images.shells_exit = scenario.cluster.shells_exit
     world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(
@@ -241,6 +244,8 @@ class SwarmBootstrap:
         for volume, nodes in existing.volumes.items():
             for node in nodes:
                 self._world.observe(node, "volume.existing", volume=volume)
+                if isinstance(host := self._world.hosts.get(node), Host):
+                    host.engine.volumes[volume] = LocalVolume(volume, host.wall(self._world.now))
 
     def _join_machines(self) -> None:
         """Run `swarm init` on the first manager and `swarm join` on all other machines."""

@@ -19,6 +19,8 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
+from simswarm.docker.addresses import NodeAddresses
+from simswarm.docker.api.object_json import Json
 from simswarm.docker.client import Command, Conversation, Done, FollowableCommand, parse
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand, find_missing_stack
@@ -30,6 +32,7 @@ from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import UsageError
 from simswarm.docker.wording import reword_for_versions
 from simswarm.runner.images import EngineImageCommands, build_digest_lookup
+from simswarm.runner.local_volumes import local_volume_to_json
 from simswarm.runner.state.events import Deployment, build_stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario, actions
@@ -40,6 +43,7 @@ from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result
+from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
 RESPONSE_TIMEOUT: Duration = 60 * SECOND
@@ -229,7 +233,7 @@ class ScenarioContext:
         scenario: Scenario,
     ) -> None:
         self._world, self._view, self._action = world, view, action
-        self._variables = scenario.variables
+        self._variables = {**scenario.variables, **action.variables}
         host = parse(action.command).host
         self.node = scenario.cluster.nodes_by_hostname.get(host, host) if host else host
         """The node that `--host` names, if the command has that flag."""
@@ -244,6 +248,11 @@ class ScenarioContext:
     def versions(self) -> ClientChoice:
         """The Docker client and Docker Engine versions that the scenario specifies."""
         return self._view.versions
+
+    @property
+    def addresses(self) -> NodeAddresses:
+        """The IP addresses of the machines."""
+        return self._view.addresses
 
     @property
     def has_swarm(self) -> bool:
@@ -276,6 +285,12 @@ class ScenarioContext:
         host = self.node or self._view.choose_manager()
         return self._view.network_copies(host)
 
+    def list_local_volumes(self) -> Sequence[Json]:
+        """Return the volumes of the node that receives the command, if its engine is simulated."""
+        host = self._world.hosts.get(self.node or self._view.choose_manager())
+        volumes = host.engine.volumes.values() if isinstance(host, Host) else ()
+        return [local_volume_to_json(volume) for volume in volumes]
+
     def get_join_token(self, role: str) -> str:
         """Return the current join token for a role."""
         return get_join_token(self._view, role)
@@ -292,7 +307,7 @@ class ScenarioContext:
         return self._action.payload.data
 
     def get_env_variable(self, name: str) -> str | None:
-        """Return the value of a scenario variable, or None if it is not set."""
+        """Return the value of a variable of the event or the scenario, or None if it is not set."""
         return self._variables.get(name)
 
     def load_stack(self, paths: Sequence[str]) -> Config:

@@ -113,6 +113,7 @@ class Cluster:
         **cluster: Other keys of a scenario's `cluster` section, such as `zones`, `nodes` or `raft`
             (see `docs/reference/scenario-format.md`). With `formed=False`, the machines boot but no
             swarm exists: create it yourself with `docker("--host m1 swarm init")` and `swarm join`.
+            In that case, `names=["node1", "node2"]` can replace `managers` and `workers`.
 
     Raises:
         InvalidSpec: The seed is not a non-negative integer.
@@ -150,6 +151,9 @@ class Cluster:
     ) -> None:
         seed = parse_seed(seed)
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
+        if cluster.get("names") is not None and (managers, workers) == (3, 3):
+            # The default counts would conflict with the names.
+            cluster_settings = {"network": network, **cluster}
         settings: dict[str, Any] = {"cluster": cluster_settings}
         # Set each argument by itself too, so that an error quotes only the wrong argument.
         settings |= {f"cluster.{name}": value for name, value in cluster_settings.items()}

@@ -27,6 +27,7 @@ from simswarm.runner.operator import OperatorAction, build_operator_request, set
 from simswarm.runner.patching import PatchRunner
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import convert_link_fault
+from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import EventLog, Firing
 from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
@@ -73,6 +74,7 @@ class EventExecutor:
         world: World,
         view: ClusterView,
         clients: Clients,
+        requests: SingleRequests,
         scenario: Scenario,
         entropy: Entropy,
     ) -> None:
@@ -80,7 +82,8 @@ class EventExecutor:
         self._observe = partial(world.observe, "", "event")
         self._view = view
         self._clients = clients
-        self.calls = RecordedCalls(world, clients.adapt)
+        self.requests = requests
+        self.calls = RecordedCalls(world, view.addresses, clients.adapt)
         self.patches = PatchRunner(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
@@ -107,6 +110,8 @@ class EventExecutor:
         first reason. A served swarm reports these at once; verdicts use `log`."""
         self.commands_sent, self.commands_ended = Counter[int](), Counter[int]()
         """The numbers of commands by event index, excluding commands that have `retry`."""
+        self.command_listeners: dict[int, Callable[[Done], None]] = {}
+        """The callbacks that receive the result of a command without `retry`, by event index."""
 
     def perform(self, number: int, event: Event) -> UndoAction:
         """Execute an event's action, and return the information needed to undo it."""
@@ -135,6 +140,8 @@ class EventExecutor:
                 return self._run_docker_action(event, action)
             case actions.Call():
                 return self._call_control_api(event, action)
+            case actions.Request():
+                return self._send_single_request(event, action)
             case actions.Crash() | actions.Restart() | actions.Pause() | actions.Resume():
                 return self._inject_process_fault(event, action)
             case actions.Slow() | actions.DiskFault() | actions.ClockFault():
@@ -299,6 +306,8 @@ class EventExecutor:
             )
         if done.error and not event.may_fail:
             self.failures.setdefault(number, without_secrets(done.error).strip())
+        if number in self.command_listeners:
+            self.command_listeners.pop(number)(done)
 
     def _start_patch(self, event: Event, action: actions.Patch) -> UndoAction:
         nodes, remarks = self._resolve_targets(event, action.target)
@@ -357,6 +366,20 @@ class EventExecutor:
             return UndoAction()
         self._record_firing(event, (action.node,), action.text)
         self.calls.perform(self._number, event.id, action)
+        return UndoAction()
+
+    # ── clients ──────────────────────────────────────────────────────────────────────────────
+
+    def _send_single_request(self, event: Event, action: actions.Request) -> UndoAction:
+        sender = "" if action.source is None else f" from {action.source}"
+        text = f"request{sender} to {action.node}:{action.port}"
+        for name in (action.node, action.source):
+            if name is not None and name not in self._world.hosts:
+                self._record_firing(event, (), text, [f"there is no node {name}"], idle=True)
+                return UndoAction()
+        self._record_firing(event, (action.node,), text)
+        entropy = self._entropy.fork(f"request/{self._number}/{self._firings[self._number]}")
+        self.requests.send(self._number, action, entropy)
         return UndoAction()
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
@@ -505,7 +528,8 @@ class EventExecutor:
 
         A Raft member that has lost its votes must not restart under its old id, but may join again.
         """
-        return name in self._view.truth.lost_disks and name in self._view.members
+        truth = self._view.truth
+        return name in truth.lost_disks and name in truth.group.values()
 
     # ── machines ─────────────────────────────────────────────────────────────────────────────
 

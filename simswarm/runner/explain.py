@@ -8,15 +8,13 @@ pending task the decision is repeated at the given time.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
@@ -44,6 +42,7 @@ class Explanation:
     """The time at which the task was assigned; for an unassigned task, `at`."""
     decision: Decision | None
     """None if there is no leader, or the task isn't pending yet."""
+    path: TaskPath
 
 
 def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
@@ -58,25 +57,24 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         ScenarioError: The task doesn't exist at that time.
     """
     runner = ScenarioRunner.replay_until(scenario, at)
-    changes = _find_state_changes(runner.world.trace, name, at)
+    trace = runner.world.trace
+    path = TaskPaths(record for record in trace if record.t <= at).find(name)
+    records = [record for record in trace if record.t <= at and record.get("task", None) == path.id]
+    changes = [record for record in records if record.kind == "task.state"]
     last = changes[-1]
     placed = next((change for change in changes if change.get("to") == "assigned"), None)
     decided = at if placed is None else placed.t - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
         at_decision = runner if placed is None else ScenarioRunner.replay_until(scenario, decided)
-        decision = _compute_scheduling_decision(at_decision, str(last.get("task")))
+        decision = _compute_scheduling_decision(at_decision, path.id)
     entered = next(change for change in changes if change.get("to") == last.get("to"))
-    records = [
-        record for record in runner.world.trace if record.get("task", None) == last.get("task")
-    ]
-    records = [record for record in records if record.t <= at]
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
     latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
     return Explanation(
         name=name,
-        id=str(last.get("task")),
+        id=path.id,
         at=at,
         state=str(last.get("to")),
         desired=str(last.get("desired")),
@@ -86,6 +84,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         since=entered.t,
         decided=at if placed is None else placed.t,
         decision=decision,
+        path=path,
     )
 
 
@@ -102,30 +101,6 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[st
         runner.advance(runner.end + SECOND)
     runner.advance(min(end, runner.end + AFTERMATH))
     return [json.loads(record.line()) for record in runner.world.trace]
-
-
-def _find_state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
-    """Return all state changes so far of the newest task with this name."""
-    changes = [record for record in trace if record.kind == "task.state" and record.t <= at]
-    matching = [change for change in changes if _has_task_name(change, name)]
-    if not matching:
-        known = dict.fromkeys(_format_task_name(change) for change in changes)
-        raise ScenarioError(
-            f"there is no task '{name}' at {at / 1e9:g} s; "
-            f"known tasks: {', '.join(known) or 'none'}"
-        )
-    newest = next(record for record in reversed(matching) if record.get("from") is None).get("task")
-    return [record for record in matching if record.get("task") == newest]
-
-
-def _format_task_name(record: TraceRecord) -> str:
-    return f"{record.get('service')}.{record.get('slot') or record.get('assigned')}"
-
-
-def _has_task_name(record: TraceRecord, name: str) -> bool:
-    return name == _format_task_name(record) or (
-        len(name) > 5 and str(record.get("task")).startswith(name)
-    )
 
 
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from simswarm.docker.addresses import NodeAddresses, parse_endpoint
 from simswarm.runner.client import FOREVER, RESPONSE_TIMEOUT
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
@@ -23,15 +24,20 @@ from simswarm.worlds.sim.world import World
 class RecordedCalls:
     """Sends the recorded control API requests (`call` events) of a run."""
 
-    def __init__(self, world: World, adapt: Callable[[Value], Value]) -> None:
-        self._world, self._adapt = world, adapt
+    def __init__(
+        self, world: World, addresses: NodeAddresses, adapt: Callable[[Value], Value]
+    ) -> None:
+        self._world, self._addresses, self._adapt = world, addresses, adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
         self.listeners: dict[int, OnReply] = {}
         """The callbacks that receive the responses, by event index."""
 
     def perform(self, number: int, id: str | None, action: actions.Call) -> None:
-        """Send a `call` event's request, or cancel the earlier request that the event refers to."""
+        """Send a `call` event's request, cancel an earlier request, or change a node's address."""
+        if action.advertise is not None:
+            self._addresses.advertise(action.node, parse_endpoint(action.advertise))
+            return
         if action.request is None:
             self._world.cancel_call(self._open.pop(action.cancel or "", 0))
             return

@@ -160,9 +160,24 @@ def require_end_within_limit(
         )
 
 
+def _enable_implied_settings(scenario: Scenario) -> Scenario:
+    """Turn on `cluster.requests` and `cluster.gossip` if the scenario depends on them."""
+
+    def enable(scenario: Scenario, setting: str) -> Scenario:
+        cluster = scenario.cluster.model_copy(update={setting: True})
+        return scenario.model_copy(update={"cluster": cluster})
+
+    if any(event.request is not None for event in scenario.events):
+        scenario = enable(scenario, "requests")
+    if not scenario.cluster.gossip and _needs_gossip(scenario):
+        scenario = enable(scenario, "gossip")
+    return scenario
+
+
 def _needs_gossip(scenario: Scenario) -> bool:
     """Return True if a scenario depends on the DNS and routing tables that gossip maintains."""
-    if scenario.traffic or scenario.x_outcome or depends_on_gossip(scenario):
+    has_requests = scenario.traffic or scenario.cluster.requests
+    if has_requests or scenario.x_outcome or depends_on_gossip(scenario):
         return True
     return bool(scenario.applications) and infer_applications(scenario).has_dependencies
 
@@ -204,11 +219,7 @@ class ScenarioRunner:
         """
         require_supported_scenario(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
-        scenario = expand(scenario, self.seed)
-        if not scenario.cluster.gossip and _needs_gossip(scenario):
-            cluster = scenario.cluster.model_copy(update={"gossip": True})
-            scenario = scenario.model_copy(update={"cluster": cluster})
-        self.scenario = scenario
+        self.scenario = scenario = _enable_implied_settings(expand(scenario, self.seed))
         self.until = scenario.until if until is None else until
         require_end_within_limit(self.until or 0)
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
@@ -258,8 +269,8 @@ class ScenarioRunner:
         self.simulation.copy.prepare()
         if scenario.cluster.formed:
             self._desynchronise_timers()
-            has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
-            if has_requests:
+            has_requests = scenario.traffic or scenario.cluster.requests
+            if has_requests or self.simulation.inferred.has_dependencies:
                 self._unsettled_gossip = self._wait_for_gossip(on_wait)
         world.use_profile(build_network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
@@ -271,7 +282,7 @@ class ScenarioRunner:
         for name, driver in scenario.cluster.secret_drivers.items():
             secret_driver = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
             world.install_secret_driver(name, secret_driver)
-        self.simulation.traffic.prepare()
+        self.simulation.traffic.prepare(has_single_requests=scenario.cluster.requests)
         world.mark_origin()
         first = self._build_deploy_requests()
         if first is not None:

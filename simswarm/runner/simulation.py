@@ -30,6 +30,7 @@ from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
+from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.targets import Resolver
@@ -79,6 +80,7 @@ class Simulation:
         self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
         view.versions = get_client_and_engine_versions(scenario.cluster)
+        view.addresses.hostnames = scenario.cluster.nodes_by_hostname
         if scenario.begin is None:
             view.starting_services = [service.name for service in scenario.services]
         view.applications = self.inferred.applications
@@ -88,7 +90,10 @@ class Simulation:
         entropy = Entropy(seed).fork("scenario")
         self.copy = CopiedSwarm(world, view, scenario)
         self.clients = Clients(world, view, self.copy.adapt)
-        self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
+        names = list_flow_names(scenario.traffic)
+        self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
+        requests = SingleRequests(self.traffic.servers, view)
+        self.actions = EventExecutor(world, view, self.clients, requests, scenario, entropy)
         self.actions.patches.describe_stale_routes = self.describe_stale_routes
         self.timeline = Timeline(
             scenario.events,
@@ -104,8 +109,6 @@ class Simulation:
         optional = [event.id for event in scenario.events if event.may_fail and event.id]
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers, optional)
         self.convergence = StabilityTracker(view, None)
-        names = list_flow_names(scenario.traffic)
-        self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step

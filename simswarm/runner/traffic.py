@@ -142,9 +142,12 @@ class TrafficRunner:
         self.traced = 0
         """The number of the request to trace with all its calls; reset to 0 once it is recorded."""
 
-    def prepare(self) -> None:
-        """Start the applications, clients and load balancers, before any container starts."""
-        if self._inferred.has_dependencies or self.flows:
+    def prepare(self, *, has_single_requests: bool) -> None:
+        """Start the applications, clients and load balancers, before any container starts.
+
+        With `has_single_requests`, the applications start even if no flow or service calls them.
+        """
+        if has_single_requests or self._inferred.has_dependencies or self.flows:
             self._start_applications()
         for number, state in enumerate(self.flows):
             on_break = (

@@ -195,10 +195,10 @@ class EngineApp:
             if engines.session.speed == MAX and _is_polling_request(request):
                 await engines.session.advance(POLL_TIME)
             if engines.node(node) is None:
-                raise request.build_node_unavailable_error()
+                raise request.node_control.build_unavailable_error()
             if not request.is_read:
                 engines.session.tick()
-            result = await _call_with_api_version(handler, request)
+            result = await call_with_api_version(handler, request)
         return result
 
     def _find_route(self, method: str, path: str) -> tuple[Handler, str]:
@@ -219,7 +219,7 @@ def _build_version_headers(engine: str) -> Headers:
     ]
 
 
-async def _call_with_api_version(handler: Handler, request: ApiRequest) -> object:
+async def call_with_api_version(handler: Handler, request: ApiRequest) -> object:
     """Call a handler, and convert its response or error to the request's API version."""
     try:
         return adapt_response_to_version(await handler(request), request.path, request.api)

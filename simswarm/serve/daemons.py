@@ -1,6 +1,6 @@
 """Keep the dockerd state that the Engine API exposes but the simulation does not model.
 
-This includes IP addresses, node-local objects, and specs in the exact form that clients sent. None
+This includes node-local objects, and specs in the exact form that clients sent. None
 of this state affects the simulation, so it is not part of a recording.
 """
 
@@ -11,14 +11,12 @@ from collections.abc import Iterable, Mapping, MutableSequence, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from hashlib import sha256
-from ipaddress import IPv4Address
 from typing import NamedTuple
 
 from simswarm.docker.api.event_json import build_event_json
-from simswarm.docker.api.object_json import SWARM_PORT, Json
+from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.versions import Api, get_default_api
 from simswarm.serve.api_faults import ApiFaults, ToolRequest
-from simswarm.serve.local_volumes import LocalVolume, build_implicit_volume, get_mounted_volumes
 from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
@@ -31,8 +29,12 @@ from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.volumes import (
+    LocalVolume,
+    build_implicit_volume,
+    get_mounted_volumes,
+)
 
-FIRST_ADDRESS = IPv4Address("10.20.0.11")
 MAX_LOGGED_REQUESTS = 1000
 
 
@@ -73,14 +75,16 @@ class LocalContainer:
     is_signalled: bool = False
     """True once the `kill` event for the container's SIGTERM has been emitted."""
     probes: ProbeHistory = field(default_factory=ProbeHistory)
+    unknown_command: str | None = None
+    """The part of a client's command at which the simulated shell has stopped interpreting it."""
 
 
 @dataclass(eq=False)
 class Daemon:
     """The local state of one node's dockerd: containers, networks, volumes and events."""
 
-    address: str
-    port: int = SWARM_PORT
+    name: str
+    """The name of the node."""
     node_id: str = ""
     """The node's most recent swarm id, which is retained while the node is down."""
     booted_at: Instant = 0
@@ -89,6 +93,7 @@ class Daemon:
     """The node's containers, keyed by container id."""
     networks: dict[str, Json] = field(default_factory=dict)
     volumes: dict[str, LocalVolume] = field(default_factory=dict)
+    """The node's volumes by name. The simulated engine shares this dictionary."""
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
     """The node-local Docker events, each paired with its serial number."""
@@ -103,7 +108,7 @@ class Daemon:
     def generate_id(self) -> str:
         """Generate a unique id for a node-local Docker object, such as a container or network."""
         self.serial += 1
-        return make_docker_id(self.address, self.serial)
+        return make_docker_id(self.name, self.serial)
 
     def report(
         self, action: str, container: Container, at: Instant, **extra_attributes: str
@@ -289,20 +294,20 @@ class Engines:
 
     def address(self, name: str) -> str:
         """Return a node's IP address."""
-        return self.state.daemons[name].address
+        return self.session.addresses.get_ip(name)
 
     def manager_address(self, name: str) -> str:
         """Return the `address:port` on which a node listens for other swarm members."""
-        address, port = self.address(name), self.state.daemons[name].port
-        return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+        return str(self.session.addresses.get_endpoint(name))
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Create the `Daemon` for a booting node if it is new, and resynchronize its containers."""
         daemons = self.state.daemons
         if host.name not in daemons:
-            daemons[host.name] = Daemon(str(FIRST_ADDRESS + len(daemons)))
+            daemons[host.name] = Daemon(host.name, volumes=host.engine.volumes)
             self._adopt_containers(host)
         daemon = daemons[host.name]
+        host.engine.volumes = daemon.volumes  # They differ only in a fork, which copies the daemon.
         host.engine.images.on_event = partial(self._on_image_event, host)
         daemon.booted_at = self.session.world.now - self.session.world.origin
         self._update_node_id(host)

@@ -22,14 +22,11 @@ from simswarm.docker.client.script import expect_result
 from simswarm.docker.flags import FALSE, TRUE
 from simswarm.docker.units import format_api_timestamp
 from simswarm.serve.daemons import ApiState, Daemon, Engines
+from simswarm.serve.node_control import NodeControl
 from simswarm.serve.session import MANUAL, Session
 from simswarm.serve.streams import encode_json_line
-from simswarm.serve.task_logs import TaskLogs
-from simswarm.swarm.base.errors import DeadlineExceeded, NoQuorum, SimswarmError
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.manager.controlapi.api import ControlApi
-from simswarm.swarm.manager.forwarding import NO_LEADER_TEXT
 from simswarm.swarm.model import objects
 from simswarm.swarm.model.secrets_configs import KINDS
 from simswarm.swarm.node.node import Node
@@ -41,12 +38,6 @@ from simswarm.worlds.sim.driver import Host
 ResultT = TypeVar("ResultT", bound=control.Result)
 ObjectT = TypeVar("ObjectT", bound=objects.StoredObject)
 
-RETURN_TIME: Duration = 30 * MILLISECOND
-"""The simulated delay between a commit and its response.
-
-It models the time that a real client needs before its next request, during which the allocator
-finishes processing a new object.
-"""
 NEVER = "0001-01-01T00:00:00Z"
 _READ_ONLY_POST_PATH = re.compile(r"/(containers|exec)/[^/]+/(wait|attach|resize)")
 
@@ -230,16 +221,13 @@ class ApiRequest(SwarmRequest):
         return self.engines.state.daemons[self.name]
 
     @property
+    def node_control(self) -> NodeControl:
+        return NodeControl(self.engines, self.name)
+
+    @property
     def node(self) -> Node:
         """The node's running process. Raises `ApiError` if the node is down or paused."""
-        node = self.engines.node(self.name)
-        if node is None:
-            raise self.build_node_unavailable_error()
-        return node
-
-    def build_node_unavailable_error(self) -> ApiError:
-        """Return the HTTP 503 error for a node that is down or paused."""
-        return ApiError(503, f"The simulated node {self.name} is down or paused.")
+        return self.node_control.node
 
     def to_client_time(self, wall: Instant) -> Instant:
         return self.session.timestamps.to_client_time(wall)
@@ -283,73 +271,22 @@ class ApiRequest(SwarmRequest):
         return name in self.session.runner.scenario.cluster.secret_drivers
 
     def require_manager(self) -> None:
-        if self.node.manager is None:
-            raise ApiError(503, self.node.lifecycle.refusal)
+        self.node_control.require_manager()
 
     def follow(
         self, message: Value, *, is_endless: bool
     ) -> AsyncGenerator[control.Result | None, None]:
         assert isinstance(message, SubscribeLogs), "only log subscriptions can be followed"
-        logs = TaskLogs(self.engines, self._get_leader_name(), message)
+        logs = self.node_control.subscribe_to_logs(message)
         return self.session.watch(logs.read, is_endless=is_endless)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
-        """Send a control request to the node, and return its response.
-
-        If the node can reach the leader, reads are served directly from the leader's store. As a
-        result, polling clients neither change the run's digest (a hash of its steps) nor fill the
-        recording.
-        """
-        if isinstance(message, control.Request) and not isinstance(message, control.UnlockSwarm):
-            self.require_manager()
-            leader = self._find_leader()
-            try:
-                if leader is not None and (response := leader.read(message)) is not None:
-                    return response
-            except SimswarmError as error:
-                return control.CallFailed(error.code, error.message)
-            if not self.may_take_time:
-                return self._build_no_leader_error()
-        result = await self.session.call(self.name, message, self.text)
-        if result is None:
-            raise self.build_node_unavailable_error()
-        await self.session.simulate_latency(RETURN_TIME)
-        return result
-
-    def _build_no_leader_error(self) -> control.CallFailed:
-        """Return the error for a read that can't reach a leader in time."""
-        if self._get_leader_name() == self.name:
-            return control.CallFailed(NoQuorum.code, NO_LEADER_TEXT)
-        return control.CallFailed(DeadlineExceeded.code, "context deadline exceeded")
-
-    def _get_leader_name(self) -> str:
-        """Return the leader's name as known to this manager, falling back to the manager's name."""
-        assert self.node.manager is not None
-        return self.node.manager.replica.consensus.remote_leader or self.name
-
-    def _find_leader(self) -> ControlApi | None:
-        name = self._get_leader_name()
-        leader, view = self._find_running_peer(name), self.session.runner.simulation.view
-        if leader is None or leader.manager is None:
-            return None
-        is_reachable = name == self.name or view.can_communicate(self.name, name)
-        return leader.manager.control_api if is_reachable else None
-
-    def _find_running_peer(self, name: str) -> Node | None:
-        """Return the named node if it is running and in the same swarm; otherwise None."""
-        own, other = self.node.credentials, self.engines.node(name)
-        if own is None or other is None or other.credentials is None:
-            return None
-        return other if other.credentials.cluster_id == own.cluster_id else None
+        return await self.node_control.send(message, self.text, may_take_time=self.may_take_time)
 
     @property
     def store(self) -> Store | None:
-        """The Raft store of any running manager, or None if no manager is running.
-
-        It is used to look up data that a real node would have received with its task assignments.
-        """
-        peers = map(self._find_running_peer, (self.name, *self.node.lifecycle.config.managers))
-        return next((peer.manager.store for peer in peers if peer and peer.manager), None)
+        """The Raft store of any running manager, or None if no manager is running."""
+        return self.node_control.store
 
 
 Handler: TypeAlias = Callable[[ApiRequest], Awaitable[Any]]
@@ -370,6 +307,11 @@ def matches_pattern(name: str, pattern: str) -> bool:
     """Return True if the regex `pattern` is found in `name`; False if the regex is invalid."""
     validator = _compile_pattern(pattern)
     return validator is not None and validator.isinstance_python(name)
+
+
+def is_valid_pattern(pattern: str) -> bool:
+    """Return True if `matches_pattern` supports the regex."""
+    return _compile_pattern(pattern) is not None
 
 
 @lru_cache(maxsize=16)

@@ -21,12 +21,14 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Any, TypeVar
 
+from simswarm.docker.addresses import Endpoint
+from simswarm.docker.client import Done
 from simswarm.runner.results.recorded_digest import format_digest_lines
 from simswarm.runner.runner import ScenarioRunner, require_supported_scenario
 from simswarm.runner.state.variables import build_variables
 from simswarm.scenario.loading.load import load_interactive_scenario, load_locked
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
-from simswarm.scenario.loading.write import format_event_line, format_scenario
+from simswarm.scenario.loading.write import format_event_line, format_scenario, format_scenario_data
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.shipped import find_scenario
 from simswarm.serve.streams import POLL_SECONDS
@@ -36,6 +38,7 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, for
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
+from simswarm.worlds.sim.traffic.requests import Outcome
 
 PartT = TypeVar("PartT")
 
@@ -111,6 +114,7 @@ class Session:
             raise FailedPrecondition(f"begin: {self.runner.begin_failure}")
         self.runner.advance(0)
         self.world, self.speed = self.runner.world, speed
+        self.addresses = self.runner.simulation.view.addresses
         assert isinstance(self.world.trace, TraceStore)
         self.world.trace.blocks_in_memory = 0  # a session may last for days
         self._listeners = self.runner.simulation.actions.calls.listeners
@@ -213,7 +217,8 @@ class Session:
             if self.waiting:
                 self._fire_triggered_events()
             # A sleeping coroutine must resume at its wake-up time, not at the end of an `advance`.
-            has_woken = len(self._sleepers) < sleepers and self.now < self._fast_forward_until
+            is_skipping = self.speed == MANUAL or self.now < self._fast_forward_until
+            has_woken = is_skipping and len(self._sleepers) < sleepers
             must_pause = has_woken or time.monotonic() - start > TURN_SECONDS
         return False
 
@@ -390,6 +395,46 @@ class Session:
         self.inject(Event.model_construct(id=None, call=call))
         return await responses.get()
 
+    async def run_docker(self, action: actions.Docker) -> Done:
+        """Run a docker command as a recorded event, and return its result."""
+        results = asyncio.Queue[Done]()
+
+        def receive(done: Done) -> None:
+            self._calls -= 1
+            results.put_nowait(done)
+
+        self.runner.simulation.actions.command_listeners[self._event_count] = receive
+        self._calls += 1
+        self.inject(Event.model_construct(id=None, docker=action))
+        return await results.get()
+
+    def advertise(self, node: str, endpoint: Endpoint) -> None:
+        """Change a node's address, and record the change because later events may refer to it."""
+        if endpoint != self.addresses.get_endpoint(node):
+            call = actions.Call(node=node, text=f"advertise {endpoint}", advertise=str(endpoint))
+            self.inject(Event.model_construct(id=None, call=call))
+
+    async def send_request(self, request: actions.Request) -> Outcome:
+        """Send one request to a published port of an existing node, and return its outcome.
+
+        Raises:
+            FailedPrecondition: The scenario doesn't set `cluster.requests`.
+        """
+        if not self.runner.scenario.cluster.requests:
+            raise FailedPrecondition("a request needs the setting cluster.requests=on")
+        outcomes, number = asyncio.Queue[Outcome](), self._event_count
+        listeners = self.runner.simulation.actions.requests.listeners
+
+        def receive(outcome: Outcome) -> None:
+            self._calls -= 1
+            del listeners[number]
+            outcomes.put_nowait(outcome)
+
+        listeners[number] = receive
+        self._calls += 1
+        self.inject(Event.model_construct(id=None, request=request))
+        return await outcomes.get()
+
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
     @property
@@ -414,6 +459,24 @@ class Session:
         kept = {"env": variables, "cluster": self.runner.scenario.cluster}
         return exclude_unused_variables(recorded.model_copy(update=kept), unused)
 
+    def reload_docker_action(self, action: actions.Docker) -> actions.Docker:
+        """Return a docker command as a replay of the recording would load it.
+
+        Raises:
+            ScenarioErrors: A recording with this command could not be loaded.
+        """
+        scenario = self.base_scenario.model_copy(update={"env": self.runner.scenario.all_variables})
+        data = scenario.model_dump(
+            include={"simswarm", "name", "cluster", "env"}, exclude_none=True, exclude_defaults=True
+        )
+        events = [Event.model_validate({"at": "0s", "join": name}) for name in sorted(self.joining)]
+        events.append(Event.model_construct(at=0, docker=action))
+        lines = "".join(f"- {format_event_line(event)}\n" for event in events)
+        text = f"{format_scenario_data({'cluster': {}} | data)}events:\n{lines}"
+        loaded = load_locked(text).events[-1].docker
+        assert loaded is not None
+        return loaded
+
     def recording(self) -> str:
         """Return the session so far as the text of a scenario file.
 
@@ -432,9 +495,7 @@ class Session:
         scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
         unused = scenario.origin.unused_variables.keys() - self._used_variables
         scenario = exclude_unused_variables(scenario, unused)
-        head = format_scenario(
-            scenario, "A session of `simswarm serve`. Replay it with `simswarm run`."
-        )
+        head = format_scenario(scenario, "A recorded session. Replay it with `simswarm run`.")
         self._spool.seek(0)
         events = "".join(
             f"- {format_event_line(replacements[number])}\n" if number in replacements else line

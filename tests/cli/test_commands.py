@@ -14,7 +14,7 @@ def test_help_lists_the_commands_in_four_groups(capsys):
     assert listed == {
         "Options": [],
         "Your stack": ["audit", "plan", "init", "check"],
-        "One run": ["demo", "run", "replay", "view", "explain", "trace", "diff"],
+        "One run": ["demo", "play", "run", "replay", "view", "explain", "trace", "diff"],
         "Many runs": ["sweep", "plot", "sensitivity", "hunt", "shrink", "lab"],
         "With Docker": ["validate", "live", "serve", "doctor"],
     }

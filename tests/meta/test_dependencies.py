@@ -21,7 +21,9 @@ def test_every_extra_named_in_errors_brings_its_package():
         assert any(re.match(rf"{package}\b", one) for one in brought), (package, extra)
 
 
-@pytest.mark.parametrize("lock", ["requirements.lock", "requirements-test.lock"])
+@pytest.mark.parametrize(
+    "lock", ["requirements.lock", "requirements-play.lock", "requirements-test.lock"]
+)
 def test_locks_record_no_download_address(lock):
     lines = (ROOT / lock).read_text().splitlines()
     assert [line for line in lines if not LOCK_LINE.fullmatch(line)] == []

@@ -18,7 +18,9 @@ DOCS = ROOT / "docs"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md", "docs/how-to/deploy.md"])
+@pytest.mark.parametrize(
+    "name", ["README.md", "docs/tutorial.md", "docs/how-to/deploy.md", "docs/how-to/playground.md"]
+)
 def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
@@ -64,11 +66,11 @@ def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeyp
     monkeypatch.setattr(pictures, "PICTURES", tmp_path)
     monkeypatch.setenv("PATH", "")
     monkeypatch.setattr("sys.argv", ["pictures"])
-    kept = [tmp_path / "viewer.png", tmp_path / "calls.png"]
+    kept = [tmp_path / "viewer.png", tmp_path / "calls.png", tmp_path / "playground.png"]
     for path in kept:
         path.write_bytes(b"committed")
     pictures.main()
-    assert [path.read_bytes() for path in kept] == [b"committed"] * 2
+    assert [path.read_bytes() for path in kept] == [b"committed"] * 3
     assert "viewer.png and calls.png are kept" in capsys.readouterr().out
     committed = {path.name for path in (DOCS / "pictures").iterdir()}
     assert {path.name for path in tmp_path.iterdir()} == committed

@@ -74,6 +74,7 @@ MISSING_EXTRAS = {
     "live up": "live",
     "live env": "serve",
     "serve": "serve",
+    "play": "play",
     "init --from-swarm": "live",
     "audit --from-swarm": "live",
     "sweep web.yaml --executor dask --scheduler tcp://127.0.0.1:1": "cluster",

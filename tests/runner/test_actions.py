@@ -44,6 +44,7 @@ EXAMPLES = {
     "leave": "TARGET",
     "docker": "node ls",
     "call": actions.Call(node="m1", request=ListNodes()).model_dump_json(exclude_none=True),
+    "request": "{node: w1, port: 8080}",
     "crash": "TARGET",
     "restart": "TARGET",
     "pause": "TARGET",

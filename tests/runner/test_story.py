@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 import simswarm
@@ -392,3 +394,49 @@ until: 45s
     next_sent = max(one.t / SECOND - one.get("duration") for one in failed) + 0.5
     line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
     assert next_sent < line.t / SECOND < next_sent + 0.02
+
+
+def step_downs(events: str) -> list[str]:
+    run = simswarm.run(f"simswarm: 1\nuntil: 100s\ncluster: {{managers: 3}}\nevents: [{events}]")
+    return [line.text for line in Story().tell(run.records) if "steps down" in line.text]
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [
+        ("{at: 5s, crash: [m2, m3]}", r"m1 steps down: it has lost contact with the quorum"),
+        (
+            "{at: 5s, partition: [[m3], [m1, m2]], for: 60s}",
+            r"m1 steps down: it sees the higher term [3-9] in a message from m3",
+        ),
+        (
+            "{at: 5s, pause: m1, for: 60s}",
+            r"m1 steps down: it sees the higher term \d in a message from m[23]",
+        ),
+        ("{at: 5s, demote: m1}", r"m1 steps down: it transfers leadership to m[23]"),
+    ],
+)
+def test_a_leader_that_steps_down_is_given_its_reason(events, expected):
+    assert re.fullmatch(expected, step_downs(events)[0])
+
+
+def test_a_step_down_without_a_recorded_cause_is_told_without_a_reason():
+    assert told(("m1", "raft.role", {"role": "follower", "term": 2}))[0] == "m1 steps down"
+
+
+def test_the_story_says_which_part_of_the_network_heals():
+    lines = told(
+        *((node, "process.boot", {}) for node in ("m1", "w1", "w2")),
+        ("", "network.partition", {"groups": ("w1", "m1,w2"), "fault": 1}),
+        ("", "network.partition", {"groups": ("w2", "m1,w1"), "fault": 2}),
+        ("", "network.heal", {"targets": (), "fault": 2}),
+        ("", "network.heal", {"targets": ("w1", "m1", "w2"), "groups": ("w1", "m1,w2")}),
+        ("", "network.heal", {"targets": ("w1",)}),
+        ("", "network.heal", {"targets": ("m1", "w1", "w2")}),
+    )
+    assert lines[2:] == [
+        "a network fault ends",
+        "the network heals between w1 and m1 w2",
+        "the network heals for w1",
+        "the network heals",
+    ]

@@ -36,7 +36,10 @@ def test_a_manager_with_a_damaged_log_responds_until_it_has_left():
     assert swarm.docker("swarm leave") == "Node left the swarm."
     assert swarm.docker("info") == "Server:\n Swarm: inactive"
     assert swarm.docker("swarm init --force-new-cluster").startswith("Swarm initialized")
-    assert swarm.docker("info").endswith("Is Manager: true\n  Managers: 1\n  Nodes: 1")
+    assert swarm.docker("info").endswith(
+        "Is Manager: true\n  Managers: 1\n  Nodes: 1\n"
+        "  Node Address: 10.20.0.11\n  Manager Addresses:\n   10.20.0.11:2377"
+    )
 
 
 def test_the_damage_of_a_locked_manager_shows_when_it_is_unlocked():

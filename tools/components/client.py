@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache, partial
 from typing import Any
 
+from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.api.object_json import (
     cluster_spec_to_json,
     labels_to_dict,
@@ -90,6 +91,7 @@ class Context:
         self.versions = ClientChoice(client, "20.10")
         self.local_networks: LocalNetworks = {}
         self.registry = None
+        self.addresses = NodeAddresses(lambda: ())
 
     @property
     def local_images(self) -> LocalImages:
@@ -102,6 +104,9 @@ class Context:
     @property
     def has_swarm(self) -> bool:
         return True
+
+    def list_local_volumes(self) -> tuple[()]:
+        return ()
 
     def network_copies(self) -> tuple[()]:
         return ()

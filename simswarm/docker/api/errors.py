@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from simswarm.docker.errors import FROM_DAEMON
 
+NOT_SIMULATED = "simswarm does not simulate "
 _STATUS_BY_PREFIX = {
     "rpc error: code = InvalidArgument": 400,
     "rpc error: code = FailedPrecondition": 400,
@@ -50,4 +51,4 @@ def to_api_error(cli_message: str) -> ApiError:
 
 def build_not_simulated_error(feature: str) -> ApiError:
     """Return the HTTP 501 error for a dockerd feature that simswarm does not simulate."""
-    return ApiError(501, f"simswarm does not simulate {feature}.")
+    return ApiError(501, f"{NOT_SIMULATED}{feature}.")

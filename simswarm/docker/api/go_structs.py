@@ -155,9 +155,9 @@ STRUCTS: Mapping[str, str] = {
     "swarm.OrchestrationConfig": "TaskHistoryRetentionLimit:*int64",
     "swarm.RaftConfig": """SnapshotInterval:uint64 KeepOldSnapshots:uint64!
         LogEntriesForSlowFollowers:uint64 ElectionTick:int! HeartbeatTick:int!""",
-    "swarm.DispatcherConfig": "HeartbeatPeriod:int64",
-    "swarm.CAConfig": """NodeCertExpiry:int64 ExternalCAs:[]ExternalCA SigningCACert SigningCAKey
-        ForceRotate:uint64""",
+    "swarm.DispatcherConfig": "HeartbeatPeriod:time.Duration",
+    "swarm.CAConfig": """NodeCertExpiry:time.Duration ExternalCAs:[]ExternalCA SigningCACert
+        SigningCAKey ForceRotate:uint64""",
     "swarm.ExternalCA": "Protocol! URL! Options:map[string]string CACert!",
     "swarm.TaskDefaults": "LogDriver:*Driver",
     "swarm.EncryptionConfig": "AutoLockManagers:bool!",
@@ -178,12 +178,14 @@ STRUCTS: Mapping[str, str] = {
     "request.EndpointIPAMConfig": "IPv4Address IPv6Address LinkLocalIPs:[]string",
     "request.ContainerConfig": """Image! Hostname! Entrypoint:[]string! Cmd:[]string! Env:[]string!
         Labels:map[string]string! Tty:bool! OpenStdin:bool! StdinOnce:bool! HostConfig:HostConfig!
-        NetworkingConfig:NetworkingConfig!""",
+        NetworkingConfig:NetworkingConfig! User! WorkingDir!""",
     "request.HostConfig": """NetworkMode AutoRemove:bool! RestartPolicy:ContainerRestart! Isolation!
         Dns:*[]string DnsOptions:*[]string DnsSearch:*[]string Devices:*[]Device
         BlkioWeightDevice:*[]WeightDevice BlkioDeviceReadBps:*[]ThrottleDevice
         BlkioDeviceWriteBps:*[]ThrottleDevice BlkioDeviceReadIOps:*[]ThrottleDevice
-        BlkioDeviceWriteIOps:*[]ThrottleDevice Binds:*[]string Mounts:[]mount.Mount""",
+        BlkioDeviceWriteIOps:*[]ThrottleDevice Binds:*[]string Mounts:[]mount.Mount
+        PortBindings:map[string][]PortBinding""",
+    "request.PortBinding": "HostIp! HostPort!",
     "request.ContainerRestart": "Name! MaximumRetryCount:int!",
     "request.Device": "PathOnHost! PathInContainer! CgroupPermissions!",
     "request.WeightDevice": "Path! Weight:uint32!",

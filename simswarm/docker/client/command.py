@@ -6,7 +6,8 @@ A script is a generator that yields requests to a manager and receives their res
 
 Each group of docker's commands (`service`, `node`, `secret`, …) is a module of `commands/` with one
 `Group`. To add a command, write its script there and add its `Syntax` to the `Group`. A command has
-a class of its own only if other packages read its fields.
+a class of its own only if other packages read its fields. Its help texts are in
+`commands/descriptions.py`.
 
 The groups are listed in `commands/__init__.py`.
 
@@ -19,6 +20,8 @@ import difflib
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
+from simswarm.docker.addresses import NodeAddresses
+from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.script import Conversation, Script, conversation
@@ -64,6 +67,11 @@ class CommandContext(Protocol):
         ...
 
     @property
+    def addresses(self) -> NodeAddresses:
+        """The IP addresses of the machines."""
+        ...
+
+    @property
     def has_swarm(self) -> bool:
         """True if a swarm has been created and still has at least one manager."""
         ...
@@ -93,6 +101,10 @@ class CommandContext(Protocol):
         A local copy can still exist after `docker network rm` has removed the network from the
         swarm.
         """
+        ...
+
+    def list_local_volumes(self) -> Sequence[Json]:
+        """Return the volumes of the node that the CLI is connected to, as Engine API JSON."""
         ...
 
     def get_join_token(self, role: str) -> str:
@@ -189,6 +201,10 @@ class Syntax(NamedTuple):
     flags: FlagSet = FlagSet()
     min_args: int = 0
     max_args: int | None = 0
+    summary: str = ""
+    """The one-line description that `--help` prints."""
+    operands: str = ""
+    """The positional arguments in the usage line, such as `SERVICE [SERVICE...]`."""
 
     def parse(self, name: str, words: Sequence[str]) -> ParsedArguments:
         """Parse the flags and arguments that follow the command's name.
@@ -196,6 +212,7 @@ class Syntax(NamedTuple):
         Raises:
             UsageError: The Docker CLI would refuse them.
             Unsupported: A flag exists in Docker, but simswarm does not support it.
+            HelpRequested: The words contain `--help`.
         """
         parsed = self.flags.parse(words)
         self._check_argument_count(name, len(parsed.args))
@@ -226,6 +243,8 @@ class Group(NamedTuple):
     """Maps each alias of a subcommand to the subcommand's canonical name."""
     unimplemented_commands: tuple[str, ...] = ()
     """The Docker subcommands that simswarm does not implement."""
+    summary: str = ""
+    """The one-line description that `--help` prints."""
 
     @property
     def known(self) -> tuple[str, ...]:

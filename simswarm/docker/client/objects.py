@@ -119,7 +119,7 @@ def format_inspect(
     elif template:
         for item in items:
             try:
-                lines.append(_render_object(template, kind, item, client))
+                lines.append(render_object(template, kind, item, client))
             except BadTemplate as error:
                 errors.append(format_template_error(error))
     output = "\n".join(lines) if template else json.dumps(items, indent=4, ensure_ascii=False)
@@ -128,7 +128,7 @@ def format_inspect(
     return output
 
 
-_TYPES = {
+GO_TYPES = {
     "service": "swarm.Service",
     "node": "swarm.Node",
     "secret": "swarm.Secret",
@@ -140,10 +140,11 @@ _JSON_FALLBACK_KINDS = ("secret", "config", "network")
 """The object types for which a failed `--format` template is retried on the raw JSON."""
 
 
-def _render_object(template: str, kind: str, item: Json, client: ClientChoice) -> str:
+def render_object(template: str, kind: str, item: Json, client: ClientChoice) -> str:
+    """Render a `--format` template for the JSON of an object, whose kind is in `GO_TYPES`."""
     major = (version(client.name) or OLDEST)[0]
     try:
-        return render(template, decode_go_value(_TYPES[kind], item, major))
+        return render(template, decode_go_value(GO_TYPES[kind], item, major))
     except BadTemplate:
         if kind not in _JSON_FALLBACK_KINDS:
             raise

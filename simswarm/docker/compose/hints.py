@@ -5,8 +5,14 @@ Some errors have a specific remedy. For the others, the hint shows a valid value
 
 from __future__ import annotations
 
+import re
+
 from simswarm.docker.compose.model import Path
 
+_MISPLACED_DEPLOY_KEY = re.compile(
+    r"services\.[^. ]+ Additional property (replicas|mode|placement|resources|restart_policy"
+    r"|update_config|rollback_config|endpoint_mode) is not allowed"
+)
 _REMEDIES = {
     "Additional property": "remove the key: docker stack deploy supports fewer keys than Compose",
     "unsupported options": "remove the key: only docker compose supports it",
@@ -78,6 +84,8 @@ _DEFAULT_HINT = "correct the value, or remove the key"
 
 def find_error_hint(message: str, path: Path) -> str:
     """Return a hint for Docker's message about a part of a stack file."""
+    if misplaced := _MISPLACED_DEPLOY_KEY.fullmatch(message):
+        return f"move '{misplaced[1]}' under the service's 'deploy:' key"
     for fragment, remedy in _REMEDIES.items():
         if fragment in message:
             return remedy

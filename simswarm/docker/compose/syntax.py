@@ -38,7 +38,9 @@ def parse_first_document(text: str, document: Document, client: Client) -> Node 
         root = next((event for event in events if isinstance(event, yaml.NodeEvent)), None)
         return None if root is None else _YamlNodeTreeBuilder(events, document).node(root, 0)
     except yaml.MarkedYAMLError as error:
-        problem = _build_syntax_problem(document, error.problem, error.problem_mark)
+        mark = error.problem_mark
+        found = _get_character(text, mark)  # LibYAML's messages don't name it.
+        problem = _build_syntax_problem(document, error.problem, mark, found=found)
         raise InvalidYaml(problem, _get_reported_line_number(error, client)) from None
     except yaml.reader.ReaderError as error:
         line = text.encode(errors="replace")[: error.position].count(b"\n") + 1
@@ -47,10 +49,15 @@ def parse_first_document(text: str, document: Document, client: Client) -> Node 
 
 
 def _build_syntax_problem(
-    document: Document, message: str, mark: Any, code: str = "E001"
+    document: Document, message: str, mark: Any, code: str = "E001", *, found: str = ""
 ) -> Problem:
     place = Place(document.file, mark.line + 1, mark.column + 1)
-    return document.problem(code, message, place, suggest_syntax_fix(message))
+    return document.problem(code, message, place, suggest_syntax_fix(message, found))
+
+
+def _get_character(text: str, mark: Any) -> str:
+    line = "".join(text.split("\n")[mark.line : mark.line + 1])
+    return line[mark.column : mark.column + 1]
 
 
 def _get_reported_line_number(error: Any, client: Client) -> int:

@@ -22,6 +22,9 @@ from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 
+TRAFFIC_KINDS = ("traffic.state", "request.failed")
+"""The kinds of trace records that describe failing requests."""
+
 
 class Box(NamedTuple):
     """A vertex of the call graph: a service, or the clients of a traffic flow."""
@@ -150,7 +153,7 @@ def _find_failing_edges(records: Iterable[TraceRecord]) -> list[Track[FailingEdg
                 track.append((max(until, track[0][0] + 1), None))
 
     for record in records:
-        if record.kind not in ("traffic.state", "request.failed"):
+        if record.kind not in TRAFFIC_KINDS:
             continue
         service = record.get("service")
         flow = record.get("flow") or service

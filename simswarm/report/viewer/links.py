@@ -10,6 +10,7 @@ from simswarm.swarm.base.trace import TraceRecord
 
 MAX_NAMES = 5
 """The maximum number of peers to list by name. Longer lists are replaced by a count."""
+_CUT = "can't reach"
 
 
 class _LinkFault(NamedTuple):
@@ -24,7 +25,7 @@ class FaultyLinks:
 
     def __init__(self) -> None:
         self._faults: dict[int, _LinkFault] = {}
-        self._no_route = _LinkFault("can't reach", "", {})
+        self._no_route = _LinkFault(_CUT, "", {})
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a `network.partition`, `network.link`, `network.heal` or `network.routes`."""
@@ -36,7 +37,7 @@ class FaultyLinks:
         if record.kind == "network.heal":
             self._remove_healed_faults(record)
             return
-        effect = "can't reach"
+        effect = _CUT
         if record.kind == "network.partition":
             peers = _map_nodes_to_other_groups(record.get("groups"))
         else:
@@ -60,6 +61,55 @@ class FaultyLinks:
             f"{effect} {_format_names(others)}{scope}"
             for (effect, scope), others in affected.items()
         )
+
+    def list_active_faults(self) -> set[int]:
+        """Return the ids of the faults that still affect a link."""
+        return {
+            id
+            for id, fault in self._faults.items()
+            if any(others - {name} for name, others in fault.peers.items())
+        }
+
+    def find_sides(self, nodes: Sequence[str]) -> dict[str, int]:
+        """Return the side of the partition that each node is on, or {} if there is no partition.
+
+        Sides are numbered from 1, in the order of `nodes`. Two nodes are on the same side if any
+        traffic can pass between them in either direction, directly or through other nodes.
+        """
+        cuts = self._list_cuts()
+        if not cuts:
+            return {}
+        blocked = {
+            node: frozenset().union(*(peers.get(node, ()) for peers in cuts)) for node in nodes
+        }
+        sides: dict[str, int] = {}
+        unassigned, count = set(nodes), 0
+        for first in nodes:
+            if first in sides:
+                continue
+            count += 1
+            frontier = {first}
+            while frontier:
+                node = frontier.pop()
+                sides[node] = count
+                unassigned -= {node, *frontier}
+                frontier |= {
+                    other
+                    for other in unassigned
+                    if other not in blocked[node] or node not in blocked[other]
+                }
+        return sides if count > 1 else {}
+
+    def count_cuts(self, node: str) -> int:
+        """Return the number of a node's cut links. A link counts once per fault that cuts it."""
+        return sum(len(peers.get(node, ())) for peers in self._list_cuts())
+
+    def _list_cuts(self) -> list[dict[str, frozenset[str]]]:
+        return [
+            fault.peers
+            for fault in (*self._faults.values(), self._no_route)
+            if fault.effect == _CUT and not fault.scope and fault.peers
+        ]
 
     def _remove_healed_faults(self, record: TraceRecord) -> None:
         if record.get("fault") is not None:

@@ -1,4 +1,5 @@
 // Draws the swarm page (data from swarm.py) and the protocol page (data from protocol.py).
+// A host page (see `build_host_page` in page.py) uses `RunView` and `Timeline` on their own.
 // Text from a run only ever becomes a text node or an attribute's value.
 "use strict";
 
@@ -12,7 +13,8 @@ const MAX_WAITING = 8; // waiting tasks that are listed per reason
 const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
 const NEAR_ROWS = 10;
 const LOG_ENTRIES = 12; // entries in one line of a log
-const LANE_LETTERS = 190; // letters that fit on a lane of a laptop's screen
+const LETTER_WIDTH = 6.2; // of the text on a lane, in pixels
+const FAULT_ROWS = 3; // further overlapping faults are drawn without a label
 const PLAY_TICKS = 600; // a whole run plays in this many ticks
 const TICK_MS = 50;
 const BOX_LETTERS = 22; // a longer name is cut in the graph of calls
@@ -45,6 +47,47 @@ function setChildren(element, ...children) {
   element.replaceChildren();
   for (const child of children.flat(Infinity)) if (child) element.append(child);
   return element;
+}
+
+/**
+ * Like `setChildren`, but copy the new children onto the existing ones with the same tag and
+ * `data-key`. An element that is replaced would lose the focus, or a click that has begun.
+ */
+function updateChildren(element, ...children) {
+  const keyOf = (node) => `${node.nodeName} ${node.dataset?.key}`;
+  const existing = groupBy(element.childNodes, keyOf);
+  arrange(element, children.flat(Infinity).filter(Boolean).map((child) => {
+    const node = child instanceof Node ? child : new Text(child);
+    const old = existing.get(keyOf(node))?.shift();
+    return old ? copyNode(node, old) : node;
+  }));
+}
+
+function copyNode(source, target) {
+  if (source instanceof Text) {
+    if (target.data !== source.data) target.data = source.data;
+    return target;
+  }
+  for (const name of target.getAttributeNames()) if (!source.hasAttribute(name)) target.removeAttribute(name);
+  for (const { name, value } of source.attributes) {
+    if (target.getAttribute(name) === value) continue;
+    if (name === "style") target.style.cssText = value;
+    else target.setAttribute(name, value);
+  }
+  target.onclick = source.onclick;
+  updateChildren(target, [...source.childNodes]);
+  return target;
+}
+
+/** Make `nodes` the children of an element, without touching those that are in place. */
+function arrange(element, nodes) {
+  const wanted = new Set(nodes);
+  for (const child of [...element.childNodes]) if (!wanted.has(child)) child.remove();
+  let next = element.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = next.nextSibling;
+    else element.insertBefore(node, next);
+  }
 }
 
 /** Return the position of the last item whose key is at most `limit`, or -1. */
@@ -96,6 +139,7 @@ function commands(list) {
     const { key, target } = event;
     if (event.ctrlKey || event.metaKey || event.altKey || !buttons.has(key)) return;
     if (key === " " && target.matches?.("button, summary")) return;
+    if (target.matches?.("select")) return;
     event.preventDefault();
     buttons.get(key).click();
   });
@@ -139,55 +183,152 @@ const taskSymbol = ({ status, version }) => SYMBOLS[status === "running" && vers
 const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
 const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
 const runningOf = (count, { replicas }) => `${count}${replicas === null ? "" : ` of ${replicas}`} running`;
-const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : "not in the swarm");
-const faultsOf = (node) => [node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
+const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : "not in a swarm");
+const isMember = (node) => Boolean(node.status || node.role);
+const faultsOf = (node) => [node.outage === "booting" ? "booting…" : node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
 
 /** Give a card or tile its frame, or hide it. Return true if there is a node to draw. */
 function markNode(element, node) {
-  const classes = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}`;
+  const classes = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}${node && !isMember(node) ? " outside" : ""}`;
   if (element.className !== classes) element.className = classes;
   return !element.toggleAttribute("hidden", !node);
 }
 
-/** The sentence, cards and story of one run. */
+const STEP_SYMBOLS = { done: "✓", failed: "✕", unrecorded: "?", waiting: "", unreached: "" };
+
+/** The path of the selected task through the components of the swarm (data from path_data.py). */
+class TaskPanel {
+  constructor(label, close) {
+    this.heading = html("h3");
+    this.body = html("div");
+    const onkeydown = (event) => event.key === "Escape" && close();
+    this.element = html("section", { class: "path", tabindex: -1, hidden: "", "aria-label": `${label}path of the task`, onkeydown },
+      html("div", "name", this.heading, html("button", { onclick: close }, "Close", html("kbd", {}, "Esc"))), this.body);
+  }
+
+  /** Draw a task's steps up to the time `now`, and those that remain then. Without a task, hide the panel. */
+  show(paths, task, now) {
+    if (this.element.toggleAttribute("hidden", !task)) return;
+    const entry = paths.tasks.find(([id]) => id === task.id);
+    const [, name = task.service, steps = [], progress = []] = entry ?? [];
+    updateChildren(this.heading, `Path of ${name} `, html("code", "muted", task.id));
+    const remainder = progress[lastUpTo(progress, now)];
+    if (!remainder) {
+      const note = entry?.length === 1
+        ? `This page has the paths of only ${paths.limit} tasks. To see this one, run: simswarm explain RUN task ${task.id}`
+        : "This task doesn't exist at this time.";
+      updateChildren(this.body, html("p", "muted", note));
+      return;
+    }
+    const rows = [
+      ...steps.filter(([t]) => t <= now).map(([t, step]) => [t, ...paths.steps[step]]),
+      ...paths.remainders[remainder[1]].map((step) => [null, ...paths.steps[step]]),
+    ];
+    const current = rows.findIndex(([, , status]) => status === "waiting");
+    updateChildren(this.body, html("ol", {}, rows.map((row, n) => this.step(row, rows[n - 1], n === current))));
+  }
+
+  /** Draw one step. Successive steps of a component share its name. */
+  step([t, component, status, node, text], previous, isCurrent) {
+    const isRecorded = status === "done" || status === "failed";
+    const continues = previous?.[1] === component;
+    // Backticks enclose a request.
+    const parts = text.split("`").map((part, n) => (n % 2 ? html("code", {}, part) : part));
+    return html("li", { class: `is-${status}${continues ? " continues" : ""}`, "aria-current": isCurrent && "step" },
+      html("span", "muted", isRecorded && `${(t / 1000).toFixed(3)} s`),
+      html("span", { class: "bullet", "aria-hidden": true }, STEP_SYMBOLS[status]),
+      html("span", {}, html("span", continues ? "spoken" : "", html("b", {}, component), " ", html("span", "muted", node))),
+      html("span", "decision", parts));
+  }
+}
+
+/**
+ * The sentence, cards and story of one run (data from run_data.py), which may still be growing.
+ * `element` lays out the parts `moment`, `stage` and `story`; a host may also place them itself.
+ */
 class RunView {
-  constructor(run, label, parting, seek) {
-    Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS });
+  /**
+   * `seek(t)` is called when a line of the story is clicked, and `select(name)` when a node gets
+   * the focus. `controls(name)` is called once per node, and returns an element for its card.
+   * `label` and `parting`, the time of the first difference, are for one of two compared runs.
+   */
+  constructor({ seek, select, controls, label = "", parting = null }) {
+    Object.assign(this, { seek, select, controls, label, parting, cards: new Map(), lines: [], nodes: [] });
+    this.moment = html("div", { class: "moment", "aria-live": "polite" });
+    this.services = html("ul", "services");
+    this.graph = html("div", { hidden: "" });
+    this.sides = html("div", "sides");
+    this.queue = html("div", "queue");
+    this.inspector = html("div", "node", html("div"));
+    this.legend = html("ul", { class: "legend", "aria-label": "legend" });
+    this.taskPanel = new TaskPanel(label, () => this.follow(null));
+    this.drawn = new WeakMap();
+    this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
+      html("h2", {}, "Story"), html("ol"));
+    this.stage = html("div", "stage", html("h2", "spoken", "Nodes"), this.graph, this.services, this.sides,
+      html("div", "pinned", this.inspector, this.queue), this.taskPanel.element, this.legend);
+    // An update may move a button away from the pointer in the middle of a click.
+    this.sides.onpointerdown = ({ target, pointerId }) => target.closest("button")?.setPointerCapture(pointerId);
+    this.element = html("div", "run", this.moment, this.stage, this.story);
+  }
+
+  /** Replace the data of the run, which may be longer or shorter than before. Call `show` next. */
+  update(run) {
+    const hasSameContent = run.tasks === this.run?.tasks;
+    this.run = run;
+    if (hasSameContent) return;
+    this.dense = run.nodes.length > MAX_CARDS;
     this.limit = Math.ceil(MAX_CHIPS / run.nodes.length);
     this.hues = new Map(run.services.map(([name], number) => [name, hue(number)]));
     this.zones = new Map(run.zones);
     const versions = imageVersions(run.tasks);
-    this.tasks = run.tasks.map(([service, slot, image, track]) => {
+    this.tasks = run.tasks.map(([service, slot, image, track], n) => {
+      const [id] = run.paths.tasks[n];
       const version = versions.get(service)?.get(image);
-      return track.map(([t, state]) => [t, state && { service, slot, image, version, ...run.states[state] }]);
+      return track.map(([t, state]) => [t, state && { id, service, slot, image, version, ...run.states[state] }]);
     });
-    this.moment = html("div", { class: "moment", "aria-live": "polite" });
-    this.services = html("ul", "services");
-    this.calls = run.calls && new CallGraph(run.calls, this.hues, label);
-    this.queue = html("div", "queue");
-    this.inspector = html("div", "node");
-    this.drawn = new Map();
-    this.cards = run.nodes.map((_, number) =>
-      html("li", { tabindex: 0, onfocus: () => this.inspect(number) }));
-    this.lines = run.story.map(([t, , alarm]) =>
-      html("li", {}, html("button", { tabindex: -1, onclick: () => seek(t) },
-        html("span", "muted", seconds(t)), " ", html("span", alarm ? "alarm" : ""))));
-    if (parting !== null) this.lines[lastUpTo(run.story, parting - 1) + 1]?.classList.add("parts");
-    this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
-      html("h2", {}, "Story"), html("ol", {}, this.lines));
-    const legend = Object.entries(STATUSES).map(([status, words]) =>
-      html("li", {}, this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"), ` ${words}`));
-    const size = this.dense ? "dense" : run.nodes.length > ROOMY_CARDS ? "compact" : "";
-    this.element = html("div", `run ${size}`, this.moment,
-      html("div", "stage", html("h2", "spoken", "Nodes"), this.calls?.element, this.services,
-        html("ul", { class: "nodes", "aria-label": `${label}nodes` }, this.cards),
-        html("div", "pinned", this.inspector, this.queue),
-        html("ul", { class: "legend", "aria-label": "legend" }, legend,
-          this.dense && html("li", {}, `${SYMBOLS.newer} running the next version. Select a node to see its card.`))),
-      this.story);
+    this.calls = run.calls && new CallGraph(run.calls, this.hues, this.label);
+    setChildren(this.graph, this.calls?.element).hidden = !this.calls;
+    this.stage.classList.toggle("dense", this.dense);
+    this.stage.classList.toggle("compact", !this.dense && run.nodes.length > ROOMY_CARDS);
+    this.cards = new Map(run.nodes.map(([name]) => [name, this.cards.get(name) ?? this.createCard(name)]));
+    this.updateLines();
+    this.legend.hidden = !run.tasks.length;
+    updateChildren(this.legend,
+      Object.entries(STATUSES).map(([status, words]) =>
+        html("li", {}, this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"), ` ${words}`)),
+      this.dense && html("li", {}, `${SYMBOLS.newer} running the next version. Select a node to see its card.`));
   }
 
-  show(now, predict) {
+  /** Create a node's card. Its first child is redrawn; the timer and the host's controls stay. */
+  createCard(name) {
+    const onfocus = () => {
+      this.inspect(name);
+      this.select?.(name);
+    };
+    return html("li", { tabindex: 0, onfocus }, html("div"),
+      html("div", { class: "timer", hidden: "" }), this.controls?.(name));
+  }
+
+  updateLines() {
+    const { story } = this.run;
+    this.lines = story.map((_, n) => this.lines[n] ??
+      html("li", {}, html("button", { tabindex: -1, onclick: () => this.seek(this.run.story[n][0]) })));
+    arrange(this.story.lastChild, this.lines);
+    if (this.parting !== null) this.lines[lastUpTo(story, this.parting - 1) + 1]?.classList.add("parts");
+    this.predict = undefined; // makes `drawStory` write the lines
+  }
+
+  /** Return true if an element doesn't show this content yet, and note that it is being drawn. */
+  isOutdated(element, content) {
+    const text = JSON.stringify(content);
+    if (this.drawn.get(element) === text) return false;
+    this.drawn.set(element, text);
+    return true;
+  }
+
+  /** Draw the state at the time `now`. With `predict`, hide the later lines of the story. */
+  show(now, predict = false) {
     const { run } = this;
     const stateOf = (track) => run.states[track[lastUpTo(track, now)]?.[1] ?? 0];
     const tasks = this.tasks.map((track) => track[lastUpTo(track, now)]?.[1]).filter(Boolean);
@@ -196,12 +337,13 @@ class RunView {
       const state = stateOf(track);
       return state && { name, ...state, tasks: placed.get(name) ?? [] };
     });
-    this.nodes.forEach((node, n) =>
-      this.dense ? this.drawTile(this.cards[n], node) : this.drawCard(this.cards[n], node, this.limit));
+    [...this.cards.values()].forEach((card, n) =>
+      this.dense ? this.drawTile(card, this.nodes[n]) : this.drawCard(card, this.nodes[n], this.limit));
+    this.drawSides();
     this.inspect(this.inspected);
     this.drawQueue(placed.get(null) ?? []);
     const byService = groupBy(tasks, (task) => task.service);
-    setChildren(this.services,
+    updateChildren(this.services,
       run.services.map(([name, track]) => this.service(name, stateOf(track), byService.get(name))),
       run.traffic && requestsSoFar(run.traffic, now));
     this.calls?.show(now, (name) => {
@@ -210,22 +352,71 @@ class RunView {
       return service ? [count, runningOf(count, service)] : [null, "not deployed"];
     });
     this.drawStory(now, predict, situation(this.nodes.filter(Boolean), tasks));
+    this.taskPanel.show(run.paths, this.followed, now);
+    this.shown = [now, predict];
+  }
+
+  /** Open the panel with the path of a task; with null, close it and return the focus to the task. */
+  follow(id) {
+    const previous = this.followed?.id;
+    this.followed = id && this.tasks.flat().find(([, task]) => task?.id === id)[1];
+    this.show(...this.shown);
+    const chip = [...this.stage.querySelectorAll("button.task")].find(({ dataset }) => dataset.key === previous);
+    (id ? this.taskPanel.element : chip ?? this.sides.querySelector(".node"))?.focus();
+  }
+
+  /** Draw the managers' election timers (data from play/election_timers.py), and hide all others. */
+  showTimers(timers) {
+    for (const [name, card] of this.cards) {
+      const timer = timers.find(({ node }) => node === name);
+      const element = card.children[1];
+      if (element.toggleAttribute("hidden", !timer)) continue;
+      const { role, remaining, period } = timer;
+      element.className = `timer of-${role}`;
+      updateChildren(element,
+        html("span", "", role === "leader" ? "sends heartbeats" : "election timeout"),
+        html("span", "", seconds(1000 * remaining)),
+        html("div", "meter", html("div", { style: { width: `${clamp((100 * remaining) / period, 0, 100)}%` } })));
+    }
+  }
+
+  /** Group the cards by their side of a network partition. */
+  drawSides() {
+    const cards = [...this.cards.values()];
+    const sides = [...groupBy(cards.keys(), (n) => this.nodes[n]?.side ?? null)].filter(([side]) => side !== null);
+    const isSplit = sides.length > 1;
+    const focused = document.activeElement;
+    const sections = sides.map(([, numbers], position) => {
+      const section = this.sides.children[position] ??
+        html("div", "side", html("p"), html("ul", { class: "nodes" }));
+      const [caption, list] = section.children;
+      const managers = numbers.filter((n) => this.nodes[n].role || this.nodes[n].kind === "manager").length;
+      const name = `Partition ${position + 1}`;
+      caption.hidden = !isSplit;
+      updateChildren(caption, html("b", {}, name), ` · ${plural(numbers.length, "node")}, ${plural(managers, "manager")}`);
+      section.style.setProperty("--count", numbers.length);
+      list.setAttribute("aria-label", `${this.label}nodes${isSplit ? ` of ${name}` : ""}`);
+      arrange(list, numbers.map((n) => cards[n]));
+      return section;
+    });
+    arrange(this.sides, sections);
+    this.sides.classList.toggle("split", isSplit);
+    // A card that has moved to another side has lost the focus.
+    if (focused !== document.activeElement) focused?.focus({ preventScroll: true });
   }
 
   /** Show the selected node in full, if its card or tile is too small for that. */
-  inspect(number) {
-    this.inspected = number;
-    const node = this.nodes[number];
+  inspect(name) {
+    this.inspected = name;
+    const node = this.nodes.find((known) => known?.name === name);
     this.drawCard(this.inspector, this.dense || node?.tasks.length > this.limit ? node : null, MAX_CHIPS);
   }
 
   drawCard(card, node, limit) {
-    const content = JSON.stringify(node);
-    if (!markNode(card, node) || this.drawn.get(card) === content) return;
-    this.drawn.set(card, content);
+    if (!markNode(card, node) || !this.isOutdated(card, [node, limit, this.followed?.id])) return;
     const { name, outage, role, status, availability } = node;
     const mistaken = status && Boolean(outage) === (status === "ready");
-    setChildren(card,
+    updateChildren(card.firstChild,
       html("div", "name", html("h3", {}, name),
         this.zones.has(name) && html("span", "muted zone", `zone ${this.zones.get(name)}`),
         role ? roleBadge(node) : html("span", "muted", node.kind)),
@@ -243,9 +434,12 @@ class RunView {
       node.tasks.length > MAX_SYMBOLS ? `${symbol}${length} ` : symbol.repeat(length));
     const unusual = [...faultsOf(node), node.status, node.availability]
       .filter((word) => word && word !== "ready" && word !== "active");
-    if (!tile.firstChild) tile.append(html("b", {}, " "), html("p", "symbols", " "), html("p", "alarm", " "));
-    [node.name + (node.role === "leader" ? " ★" : ""), symbols.join(""), unusual.join(", ")].forEach((text, n) => {
-      const content = tile.children[n].firstChild;
+    const texts = [node.name + (node.role === "leader" ? " ★" : ""), symbols.join(""), unusual.join(", ")];
+    const body = tile.firstChild;
+    if (body.firstChild?.nodeName !== "B") setChildren(body, html("b", {}, " "), html("p", "symbols", " "), html("p", "alarm", " "));
+    this.drawn.delete(tile);
+    texts.forEach((text, n) => {
+      const content = body.children[n].firstChild;
       if (content.data !== text) content.data = text;
     });
   }
@@ -257,7 +451,8 @@ class RunView {
     const chips = tasks.slice(0, limit).map((task) => {
       const name = `${task.service}.${task.slot ?? task.node}`;
       const title = `${name} (${task.image}): ${STATUSES[task.status] ?? task.status}; ${task.detail}`;
-      return html("span", { class: taskClass(task), style: this.hues.get(task.service), role: "img", title },
+      const selection = { "data-key": task.id, "aria-expanded": task.id === this.followed?.id, onclick: () => this.follow(task.id) };
+      return html("button", { class: taskClass(task), style: this.hues.get(task.service), title, ...selection },
         name, task.version && [" ", html("b", {}, task.version.name)]);
     });
     return html("div", "tasks", chips, more > 0 && `and ${more} more`);
@@ -265,7 +460,7 @@ class RunView {
 
   drawQueue(tasks) {
     this.queue.hidden = !tasks.length;
-    setChildren(this.queue, html("h3", {}, "Waiting"),
+    updateChildren(this.queue, html("h3", {}, "Waiting"),
       [...groupBy(tasks, (task) => task.detail)].map(([reason, group]) =>
         html("div", {}, this.chips(group, MAX_WAITING), html("p", {}, reason))));
   }
@@ -286,7 +481,11 @@ class RunView {
     const { story, end } = this.run;
     const words = ([, text, , withoutOutcome]) => (predict && withoutOutcome) || text;
     if (predict !== this.predict) {
-      story.forEach((line, n) => setChildren(this.lines[n].firstChild.lastChild, words(line)));
+      story.forEach((line, n) => {
+        const [t, , alarm] = line;
+        if (!this.isOutdated(this.lines[n], [t, words(line), alarm])) return;
+        updateChildren(this.lines[n].firstChild, html("span", "muted", seconds(t)), " ", html("span", alarm ? "alarm" : "", words(line)));
+      });
       this.predict = predict;
     }
     const last = lastUpTo(story, now);
@@ -295,18 +494,19 @@ class RunView {
     const told = newest.filter(([, , alarm], n) => alarm || n < MAX_NEWS).slice(0, MAX_NEWS + 1);
     const more = newest.length > told.length && `; and ${newest.length - told.length} more`;
     const age = now - since >= 100 && html("small", "muted", ` (at ${seconds(since)})`);
-    setChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
+    updateChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
       html("p", "sentence", told.map(words).join("; "), more, age),
       html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
     this.lines.forEach((line, n) => line.toggleAttribute("hidden", predict && n > last));
+    if (this.current === this.lines[last]) return; // the user may have scrolled elsewhere
     this.current?.removeAttribute("aria-current");
     this.current = this.lines[last];
     this.current?.setAttribute("aria-current", "true");
     if (this.current) reveal(this.story, this.current);
   }
 
-  /** Return the lanes up to the time `until`, on an axis from 0 to `end`. */
-  lanes(until, end) {
+  /** Return the lanes up to the time `until`, on an axis from 0 to `end` with room for `letters`. */
+  lanes(until, end, letters) {
     const { run } = this;
     until = Math.min(until, run.end);
     const past = (track) => track.slice(0, lastUpTo(track, until) + 1);
@@ -320,9 +520,11 @@ class RunView {
     const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1);
     const marks = past(run.story).map(([t]) => `M${x(t)} 0v-.6`).join("");
     const lanes = [!this.label && lane("story", "", chart("lines of the story", 1, { marks }))];
+    const faults = faultRows(past(run.faults), until, end, letters, this.label ? 1 : FAULT_ROWS);
+    lanes.push(faults.map((row, n) => lane(n ? "" : "faults", "faults", row)));
     for (const [name, track] of run.nodes) {
       const states = past(track).map(([t, state]) => [t, run.states[state]]);
-      if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end)));
+      if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end, letters)));
     }
     if (run.tasks.length) {
       const paths = { believed: area(run.believed) + area(run.running), running: area(run.running) };
@@ -355,9 +557,14 @@ function imageVersions(tasks) {
 }
 
 function situation(nodes, tasks) {
+  if (!nodes.some(isMember) && !tasks.length) return `${plural(nodes.length, "machine")}, not in a swarm.`;
   const leaders = nodes.filter((node) => node.role === "leader").sort((a, b) => b.term - a.term);
-  const claims = leaders.map(({ name, term, outage }, rank) =>
-    `${name} ${rank ? "still claims to lead" : "leads"} term ${term}${outage && `, but is ${outage}`}`);
+  const managers = nodes.filter((node) => node.role || (node.kind === "manager" && isMember(node)));
+  const claims = leaders.map(({ name, term, outage, side }, rank) => {
+    const reachable = managers.filter((other) => !other.outage && other.side === side);
+    const obstacle = outage ? `is ${outage}` : 2 * reachable.length <= managers.length && "can't reach a quorum";
+    return `${name} ${rank ? "still claims to lead" : "leads"} term ${term}${obstacle ? `, but ${obstacle}` : ""}`;
+  });
   const counts = groupBy(tasks, (task) => task.status);
   const words = { starting: "starting", waiting: "waiting", stopping: "to be stopped", gone: "believed to run but gone" };
   const others = Object.keys(words).filter((status) => counts.has(status))
@@ -469,34 +676,146 @@ class CallGraph {
   }
 }
 
-function roleBars(states, until, end) {
+/** Return rows of labelled bars for the faults. Faults with the same period share a bar. */
+function faultRows(faults, until, end, letters, maxRows) {
+  const rows = [];
+  const periods = groupBy(faults, ([start, stop]) => `${start} ${Math.min(stop ?? until, until)}`);
+  for (const group of periods.values()) {
+    const [[start, stop, first]] = group;
+    const isOver = stop !== null && stop <= until;
+    const [left, right] = [start / end, (isOver ? stop : until) / end];
+    const text = group.length > 1 ? `${first} (and ${group.length - 1} more)` : first;
+    const width = Math.min((text.length + 2) / letters, 1 - left);
+    if (rows.length < maxRows && !rows.some((row) => row.end <= left)) rows.push({ end: 0, bars: [] });
+    const free = rows.find((row) => row.end <= left);
+    const row = free ?? rows.reduce((a, b) => (b.end < a.end ? b : a));
+    row.end = Math.max(row.end, right, free ? left + width : 0);
+    const period = stop === start ? `at ${seconds(start)}` : `from ${seconds(start)}${isOver ? ` to ${seconds(stop)}` : ""}`;
+    const title = `${group.map((fault) => fault[2]).join("; ")} (${period})`;
+    const place = (offset, share) => ({ left: `${100 * offset}%`, width: `${100 * share}%` });
+    row.bars.push(html("span", { class: "span", role: "img", title, style: place(left, right - left) }),
+      free && html("span", { class: "caption", title, style: place(left, width) }, text));
+  }
+  return rows.map((row) => row.bars);
+}
+
+function roleBars(states, until, end, letters) {
   const spans = states
     .map(([t, { outage, role, term }]) =>
-      outage ? [t, "down", outage === "frozen" ? outage : "off"] : [t, role, role && `${role}, term ${term}`])
+      outage ? [t, "down", ["frozen", "booting"].includes(outage) ? outage : "off"] : [t, role, role && `${role}, term ${term}`])
     .filter(([, , text], number, all) => text !== all[number - 1]?.[2]);
   return spans.map(([t, role, text], number) => {
     const share = ((spans[number + 1]?.[0] ?? until) - t) / end;
     const style = { left: `${(100 * t) / end}%`, width: `${100 * share}%` };
     const title = `${text} from ${seconds(t)}`;
-    const label = [text, text.replace(", term", ""), text.split(" ").at(-1)].find(({ length }) => share > (length + 1) / LANE_LETTERS);
+    const label = [text, text.split(", ").at(-1)].find(({ length }) => share > (length + 1) / letters);
     return role && html("span", { class: `role ${role}`, style, title }, label);
   });
 }
 
-function axis(end) {
+function axisLabels(end) {
   const power = 10 ** Math.floor(Math.log10(end / 10));
   const step = Math.max(1, [1, 2, 5, 10].find((factor) => end / (factor * power) <= 12) * power);
-  return html("div", "axis", Array.from({ length: Math.floor(end / step) + 1 }, (_, n) =>
-    html("span", { style: { left: `${(100 * n * step) / end}%` } }, `${(n * step) / 1000} s`)));
+  return Array.from({ length: Math.floor(end / step) + 1 }, (_, n) =>
+    html("span", { style: { left: `${(100 * n * step) / end}%` } }, `${(n * step) / 1000} s`));
+}
+
+/** The lanes of one or two `RunView`s and a slider, on a shared time axis. */
+class Timeline {
+  /** `preview(t)` is called while the slider is dragged, and `seek(t)` when a time is chosen. */
+  constructor(views, { preview, seek, parting = null }) {
+    Object.assign(this, { views, parting, isDragged: false });
+    const chosen = () => Math.min(this.slider.value * 1000, this.reach);
+    this.slider = html("input", {
+      type: "range", min: 0, step: "any", "aria-label": "time in seconds",
+      oninput: () => preview(chosen()),
+      onchange: () => seek(chosen()),
+      onpointerdown: () => (this.isDragged = true),
+    });
+    for (const type of ["pointerup", "pointercancel"]) addEventListener(type, () => (this.isDragged = false));
+    this.lanes = html("div", {
+      onclick: ({ clientX }) => {
+        const { left, width } = this.lanes.getBoundingClientRect();
+        seek(clamp(((clientX - left) / width) * this.end, 0, this.reach));
+      },
+    });
+    this.cursor = html("div", "cursor");
+    this.mark = parting !== null && html("div", "parting");
+    this.axis = html("div", "axis");
+    this.element = html("div", "timeline",
+      html("div", "lanes", this.lanes, this.mark, this.cursor), html("div", "slider", this.slider, this.axis));
+    // The width of the lanes decides which labels fit.
+    addEventListener("resize", () => this.end && this.draw(this.end, this.until));
+  }
+
+  /** Draw an axis from 0 to `end`, with the lanes up to the time `until`. */
+  draw(end, until = end) {
+    // The latest time that can be chosen; the axis of a growing run may go further.
+    this.reach = Math.min(end, Math.max(...this.views.map((view) => view.run.end)));
+    Object.assign(this, { end: Math.max(end, 1), until });
+    const zoom = Math.max(parseFloat(getComputedStyle(document.documentElement).fontSize) / 16, 1);
+    const letters = Math.max(this.lanes.clientWidth / (LETTER_WIDTH * zoom), 1);
+    updateChildren(this.lanes, this.views.map((view) => view.lanes(until, this.end, letters)));
+    updateChildren(this.axis, axisLabels(this.end));
+    this.slider.max = this.end / 1000;
+    if (this.mark) this.mark.style.left = `${(100 * this.parting) / this.end}%`;
+  }
+
+  show(now) {
+    if (!this.isDragged) this.slider.value = now / 1000;
+    this.cursor.style.left = `${(100 * now) / this.end}%`;
+  }
+}
+
+/** The command that repeats a run, but crashes a chosen node at the selected time. */
+class WhatIf {
+  constructor(command, run) {
+    this.command = command;
+    // Other names would need quoting for the shell.
+    this.names = run.nodes.map(([name]) => name).filter((name) => /^[\w.-]+$/.test(name));
+    this.node = html("select", { "aria-label": "node to crash", onchange: () => this.show(this.now) },
+      this.names.map((name) => html("option", {}, name)));
+    this.text = html("code");
+    this.button = html("button", { onclick: () => this.copy() });
+    this.element = html("div", "what-if", html("span", {}, "Crash ", this.node, " now:"), this.text, this.button);
+  }
+
+  select(name) {
+    if (this.names.includes(name)) this.node.value = name;
+    this.show(this.now);
+  }
+
+  show(now) {
+    this.now = now;
+    updateChildren(this.text, `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`);
+    updateChildren(this.button, "Copy");
+  }
+
+  async copy() {
+    getSelection().selectAllChildren(this.text);
+    try {
+      await navigator.clipboard.writeText(this.text.textContent);
+      updateChildren(this.button, "Copied");
+    } catch {
+      // A page in a notebook's frame has no clipboard, but the user can copy the selection.
+      updateChildren(this.button, "Selected");
+    }
+  }
 }
 
 class SwarmPage {
-  constructor({ runs, parting, opening, predict }) {
+  constructor({ runs, parting, opening, predict, command }) {
     const pair = runs.length > 1;
     const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
     const seek = (t) => this.seek(t);
     const events = runs.flatMap((run) => run.story).sort((a, b) => a[0] - b[0]);
-    this.views = runs.map((run, n) => new RunView(run, pair ? `${"AB"[n]} ` : "", parting, seek));
+    this.whatIf = command && new WhatIf(command, runs[0]);
+    this.views = runs.map((run, n) => {
+      const view = new RunView({ seek, select: (name) => this.whatIf?.select(name), label: pair ? `${"AB"[n]} ` : "", parting });
+      view.update(run);
+      return view;
+    });
+    if (this.whatIf) this.views[0].stage.append(this.whatIf.element);
     this.buttons = commands([
       [" ", "Play", () => this.play(!this.timer)],
       ["ArrowLeft", "Previous event", () => seek(events[lastUpTo(events, this.now - 1)]?.[0] ?? 0)],
@@ -508,26 +827,13 @@ class SwarmPage {
       ["h", "Hide later events", () => this.seek(this.now, !this.predict)],
       parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
     ]);
-    this.scrubber = html("input", {
-      type: "range", min: 0, max: end / 1000, step: "any", "aria-label": "time in seconds",
-      oninput: () => this.show(this.scrubber.value * 1000),
-      onchange: () => seek(this.scrubber.value * 1000),
-    });
-    this.lanes = html("div", {
-      onclick: ({ clientX }) => {
-        const { left, width } = this.lanes.getBoundingClientRect();
-        seek(((clientX - left) / width) * end);
-      },
-    });
-    this.cursor = html("div", "cursor");
-    const mark = parting !== null && html("div", { class: "parting", style: { left: `${(100 * parting) / end}%` } });
+    this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend = runs.some((run) => run.tasks.length) && html("p", "lane-legend muted", "Tasks lane:",
       ["running", "gone"].map((status) => html("span", status, STATUSES[status])));
     document.body.append(
       html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
-      html("footer", {},
-        html("div", "timeline", this.lanes, mark, this.cursor, this.scrubber, axis(end)),
-        html("div", "controls", [...this.buttons.values()], pair && !mark && "The two traces are equal.", legend)));
+      html("footer", "playback", this.timeline.element,
+        html("div", "controls", [...this.buttons.values()], pair && parting === null && "The two traces are equal.", legend)));
     this.play(false);
     followLinks((link) => {
       const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
@@ -539,14 +845,12 @@ class SwarmPage {
 
   show(t, predict = this.predict) {
     const now = (this.now = clamp(Math.round(t), 0, this.end));
-    if (predict || predict !== this.predict) {
-      setChildren(this.lanes, this.views.map((view) => view.lanes(predict ? now : this.end, this.end)));
-    }
+    if (predict || predict !== this.predict) this.timeline.draw(this.end, predict ? now : this.end);
     this.predict = predict;
     document.body.classList.toggle("predict", predict);
     this.buttons.get("h").setAttribute("aria-pressed", predict);
-    this.scrubber.value = now / 1000;
-    this.cursor.style.left = `${(100 * now) / this.end}%`;
+    this.timeline.show(now);
+    this.whatIf?.show(now);
     for (const view of this.views) view.show(now, predict);
   }
 
@@ -798,5 +1102,7 @@ function memberCard(name, state, log, longest) {
     html("div", "log", entries));
 }
 
-const data = JSON.parse(document.getElementById("data").textContent);
-new (data.page === "swarm" ? SwarmPage : ProtocolPage)(data);
+if (document.getElementById("data")) {
+  const data = JSON.parse(document.getElementById("data").textContent);
+  new (data.page === "swarm" ? SwarmPage : ProtocolPage)(data);
+}

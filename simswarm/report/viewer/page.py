@@ -23,6 +23,10 @@ from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
 
 _ASSET_DIRECTORY = Path(__file__).parent
+_SYMBOLS = """\
+<svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
+ markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
+<path d="M0 0L8 4L0 8z"/></marker></svg>"""
 
 
 @dataclass(frozen=True)
@@ -85,6 +89,39 @@ class Page:
         )
 
 
+@dataclass(frozen=True)
+class HostPage:
+    """A served page that embeds the viewer, and its `Content-Security-Policy` header."""
+
+    html: str
+    policy: str
+
+
+def build_host_page(*, title: str, body: str, script: str, style: str) -> HostPage:
+    """Build a page whose own script uses the viewer's `RunView` and `Timeline`.
+
+    The page may connect to its own origin, and no other page may frame it.
+
+    Args:
+        title: The title of the page.
+        body: The HTML of the page's body. It must not contain text from a run.
+        script: The JavaScript that runs after the viewer's.
+        style: The CSS that applies after the viewer's.
+    """
+    policy = f"{build_content_security_policy(script, style)}; connect-src 'self'"
+    html = f"""{render_html_head(title, policy, _read_asset("page.css"), style)}
+<body>
+{body}
+{_SYMBOLS}
+<script>{_read_asset("page.js")}</script>
+<script>{script}</script>
+</body>
+</html>
+"""
+    # Browsers accept `frame-ancestors` only in a header.
+    return HostPage(html, f"{policy}; frame-ancestors 'none'")
+
+
 def make_page(
     headings: Sequence[Heading], data: Mapping[str, object], plain: Iterable[str]
 ) -> Page:
@@ -105,9 +142,7 @@ def make_page(
 <body>
 <header>{"".join(map(_render_heading, headings))}</header>
 <noscript><p>Enable JavaScript to explore this run.</p>{fallback}</noscript>
-<svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
- markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
-<path d="M0 0L8 4L0 8z"/></marker></svg>
+{_SYMBOLS}
 <script type="application/json" id="data">{payload}</script>
 <script>{script}</script>
 </body>
@@ -116,7 +151,7 @@ def make_page(
     return Page(html, [file for heading in headings for file in heading.input_files])
 
 
-def render_html_head(title: str, policy: str, style: str) -> str:
+def render_html_head(title: str, policy: str, *styles: str) -> str:
     """Return the beginning of a page, up to the end of its head."""
     return f"""<!doctype html>
 <html lang="en">
@@ -125,7 +160,7 @@ def render_html_head(title: str, policy: str, style: str) -> str:
 <meta http-equiv="Content-Security-Policy" content="{policy}">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{escape_html(title)} · simswarm</title>
-<style>{style}</style>
+{"".join(f"<style>{style}</style>" for style in styles if style)}
 </head>"""
 
 

@@ -42,6 +42,10 @@ class NodeView(NamedTuple):
     kind: str = ""
     """The node's swarm role: manager or worker."""
     links: str = ""
+    side: int = 0
+    """The node's side of a network partition, counted from 1; 0 if there is no partition."""
+    cuts: int = 0
+    """The number of cut links. It is lowest on the side from which the others were cut off."""
     disk: str = ""
     remark: str = ""
 
@@ -91,7 +95,7 @@ def natural_sort_key(name: str) -> tuple[str, int]:
 class Tracks:
     """The state history of every node, task and service in a run."""
 
-    def __init__(self, records: Iterable[TraceRecord]) -> None:
+    def __init__(self, records: Iterable[TraceRecord] = ()) -> None:
         self.nodes: dict[str, Track[NodeView]] = defaultdict(list)
         self.tasks: dict[str, Track[TaskView]] = defaultdict(list)
         self.services: dict[str, Track[ServiceView]] = defaultdict(list)
@@ -105,10 +109,14 @@ class Tracks:
         self._awaited_volumes: dict[str, str] = {}
         self._links = FaultyLinks()
         for record in records:
-            self._now = max(self._now, to_milliseconds(record.t))
-            self._on_committed_change(record)
-            self._on_task(record)
-            self._on_machine_record(record)
+            self.on_record(record)
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Extend the histories with the next record of the trace."""
+        self._now = max(self._now, to_milliseconds(record.t))
+        self._on_committed_change(record)
+        self._on_task(record)
+        self._on_machine_record(record)
 
     def _on_committed_change(self, record: TraceRecord) -> None:
         match record.kind:
@@ -157,6 +165,10 @@ class Tracks:
         match record.kind:
             case "process.boot" | "process.restart":
                 self._update_node(node, outage="", remark="")
+                if record.kind == "process.boot" and self._links.list_active_faults():
+                    self._update_links()
+            case "process.power":
+                self._update_node(node, outage="booting" if record.get("on") else "no power")
             case "process.pause":
                 self._update_node(node, outage="frozen")
             case "process.resume":
@@ -186,8 +198,13 @@ class Tracks:
                 )
             case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)
-                for name in self.nodes:
-                    self._update_node(name, links=self._links.describe(name))
+                self._update_links()
+
+    def _update_links(self) -> None:
+        sides = self._links.find_sides(sorted(self.nodes, key=natural_sort_key))
+        for name in self.nodes:
+            links, cuts = self._links.describe(name), self._links.count_cuts(name)
+            self._update_node(name, links=links, side=sides.get(name, 0), cuts=cuts)
 
     def _on_crash(self, record: TraceRecord) -> None:
         outages = {"unsynced": "no power", "disk": "no power, disk lost"}

@@ -211,6 +211,7 @@ class _OutageFinder:
                 | actions.Leave()
                 | actions.Docker()
                 | actions.Call()
+                | actions.Request()
                 | actions.Restart()
                 | actions.Resume()
                 | actions.Slow()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simswarm.check.monitor import Monitor
+from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
@@ -42,6 +43,8 @@ class ClusterView:
         """The versions of the docker client that sends commands, and of the engines."""
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
+        self.addresses = NodeAddresses(lambda: self.nodes)
+        """The IP addresses of the machines."""
         self.now: Instant = 0
         self.applications: Mapping[str, Application] = {}
         """The application model of each service, including inferred settings."""

@@ -656,17 +656,22 @@ def _expand_shorthands(data: dict[str, Any]) -> dict[str, Any]:
     if not isinstance(events, list):
         return data
     ids = [event["id"] for event in events if isinstance(event, dict) and "id" in event]
-    return {**data, "events": [_expand_event(event, ids) for event in events]}
+    cluster = data.get("cluster")
+    names = cluster.get("names") if isinstance(cluster, dict) else None
+    machines = names if isinstance(names, list | tuple) else ()
+    return {**data, "events": [_expand_event(event, ids, machines) for event in events]}
 
 
-def _expand_event(event: Any, ids: list[Any]) -> Any:
+def _expand_event(event: Any, ids: list[Any], machines: Sequence[object]) -> Any:
     if not isinstance(event, dict):
         return event
     healed, removed = event.get("heal"), event.get("remove")
     if isinstance(healed, str) and healed in ids:
         return {**event, "heal": {"event": healed}}
     names = removed if isinstance(removed, list) else [removed]
-    if removed and all(isinstance(name, str) and _NODE.fullmatch(name) for name in names):
+    if removed and all(
+        isinstance(name, str) and (name in machines or _NODE.fullmatch(name)) for name in names
+    ):
         return {**event, "remove": {"node": removed}}
     return dict(event)
 

@@ -149,7 +149,8 @@ def _build_sample_snapshot(scenario: Scenario, names: Names) -> dict[str, Any]:
 
 def find_reference_errors(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
-    checker = _ReferenceChecker(reading)
+    names = collect_names(reading.scenario)
+    checker = _ReferenceChecker(reading, names)
     checker.check_begin()
     checker.check_image_entries()
     checker.check_x_commands()
@@ -157,11 +158,21 @@ def find_reference_errors(reading: Reading) -> list[Problem]:
     checker.check_cycles()
     checker.check_expectations()
     checker.check_sweep()
-    nodes = collect_names(reading.scenario).nodes
-    problems = (
-        checker.problems + find_topology_errors(reading, nodes) + find_application_errors(reading)
-    )
-    return [*problems, *find_copied_swarm_errors(reading)]
+    return [
+        *checker.problems,
+        *find_topology_errors(reading, names.nodes),
+        *find_application_errors(reading),
+        *find_copied_swarm_errors(reading),
+    ]
+
+
+def find_condition_errors(
+    reading: Reading, names: Names, condition: Condition, path: Path
+) -> list[Problem]:
+    """Return the unknown names and type mismatches of the condition at `path` in a document."""
+    checker = _ReferenceChecker(reading, names)
+    checker.check_condition(condition, path)
+    return checker.problems
 
 
 def find_unknown_nodes(reading: Reading, may_join: Collection[str] = ()) -> Iterator[Problem]:
@@ -208,10 +219,10 @@ def _suggest_node(name: str, known: Sequence[str], hostnames: Mapping[str, str])
 
 
 class _ReferenceChecker:
-    def __init__(self, reading: Reading) -> None:
+    def __init__(self, reading: Reading, names: Names) -> None:
         self._reading = reading
         self._ids = [event.id for event in reading.scenario.events if event.id is not None]
-        self._names = collect_names(reading.scenario)
+        self._names = names
         self._sample = _build_sample_snapshot(reading.scenario, self._names)
         self.problems: list[Problem] = []
 
@@ -264,7 +275,7 @@ class _ReferenceChecker:
             if event.after is not None:
                 self._check_event_exists(event.after, (*path, "after"))
             if event.when is not None:
-                self._check_condition(event.when, (*path, "when"))
+                self.check_condition(event.when, (*path, "when"))
             if isinstance(event.action, actions.Docker):
                 self._check_command(event.action.command, (*path, "docker", "command"))
             if isinstance(event.action, actions.Heal) and event.action.event is not None:
@@ -329,7 +340,7 @@ class _ReferenceChecker:
             for key in ("during", "after"):
                 self._check_moments(getattr(expectation.check, key, None), (*base, key))
             if isinstance(condition, Condition):
-                self._check_condition(condition, path)
+                self.check_condition(condition, path)
             if expectation.availability is not None:
                 self._check_flow(expectation.availability, path)
 
@@ -366,7 +377,8 @@ class _ReferenceChecker:
 
     # ── conditions ───────────────────────────────────────────────────────────────────────────
 
-    def _check_condition(self, condition: Condition, path: Path) -> None:
+    def check_condition(self, condition: Condition, path: Path) -> None:
+        """Report the unknown names in a condition or, if there are none, its type mismatches."""
         unknown = False
         for variable in condition.paths:
             mistake = self._find_unknown_segment(variable)

@@ -31,7 +31,7 @@ from simswarm.docker.compose.stacks import (
 from simswarm.docker.compose.variables import VariableUse, find_empty_variables, find_variable_uses
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.errors import Refusal
-from simswarm.docker.values import MAX_REPLICAS
+from simswarm.docker.values import MAX_REPLICAS, TOO_MANY_REPLICAS
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Document, Path, ZeroPaddedInt
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
@@ -337,8 +337,8 @@ class _StackProblemCollector:
             case Replicated(replicas=count) | ReplicatedJob(total_completions=count) if (
                 count > MAX_REPLICAS
             ):
-                message = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
-                self._add_problem("E105", message, ("services", spec.name, "deploy", "replicas"))
+                path = ("services", spec.name, "deploy", "replicas")
+                self._add_problem("E105", TOO_MANY_REPLICAS, path)
         try:
             validate_service_spec(spec)
         except InvalidSpec as error:

@@ -10,7 +10,6 @@ checked.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Any
@@ -37,6 +36,8 @@ from simswarm.scenario.loading.stack_files import (
     find_stack_variable_uses,
     read_stack,
 )
+from simswarm.scenario.loading.variables import Environment, find_command_variables, read_variables
+from simswarm.scenario.loading.write import format_scalar
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.actions import Docker
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
@@ -152,14 +153,16 @@ class StackReader:
             command = parse(str(settings.get("command"))).command
         except (UsageError, Unsupported):
             return value  # references.py reports it
+        report = self._document.problem
+        variables = read_variables({"env": settings.get("env")}, self._settings.named, report)
+        own = self._hide_secrets(variables, ())
         match command:
             case CreateSecretOrConfigCommand() | CreateCommand() if settings.get("unreadable"):
-                return value  # as in a locked scenario, which must not find the file elsewhere
-            case DeployCommand(files=files):
-                settings["stack"] = self._load_stack("", settings.get("stack", files), path)
-            case ConfigCommand(files=files, purpose=purpose):
-                settings["stack"] = self._load_stack(
-                    "", settings.get("stack", files), path, purpose
+                pass  # as in a locked scenario, which must not find the file elsewhere
+            case DeployCommand(files=files) | ConfigCommand(files=files):
+                purpose = command.purpose if isinstance(command, ConfigCommand) else "deploy"
+                settings["stack"], own = self._load_command_stack(
+                    settings.get("stack", files), path, purpose, variables
                 )
             case CreateSecretOrConfigCommand(kind=kind, file=file) if file:
                 settings |= self._read_command_files(kind, (file,), settings.pop("payload", None))
@@ -167,9 +170,36 @@ class StackReader:
                 settings |= self._read_command_files(
                     "env_file", files, settings.pop("payload", None)
                 )
-            case _:
+            case _ if not own.variables:
                 return value
+        if own.variables:
+            settings["env"] = settings["env"] | own.variables
         return settings
+
+    def _load_command_stack(
+        self, value: Any, path: Path, purpose: Purpose, variables: Environment
+    ) -> tuple[Stack, Environment]:
+        """Load a command's stack, and return it with the command's variables, secrets hidden."""
+        sources = self._find_sources(value, path)
+        if isinstance(sources, Stack):
+            return sources, self._hide_secrets(variables, ())
+        uses = find_stack_variable_uses(sources) if variables.variables else []
+        own, known = self._hide_secrets(variables, uses), len(self.problems)
+        stack = self._read_sources("", sources, purpose, own.values)
+        problems = own.merge_problems(self.problems[known:], ())
+        if self._settings.named.is_untrusted:
+            problems = list(map(own.redact_variable_values, problems))
+        self.problems[known:] = problems
+        self.remarks += own.remarks
+        return stack, own
+
+    def _hide_secrets(self, variables: Environment, uses: Sequence[VariableUse]) -> Environment:
+        """Apply the rules for a scenario's secret variables to the variables of one command."""
+        if self._settings.named.is_untrusted:
+            variables = variables.assign_secret_placeholders(uses, self._settings.named)
+        else:
+            variables = variables.reveal_required_values(uses)
+        return variables if self._settings.keep_secrets else variables.redact_secrets()
 
     def _read_command_files(
         self, kind: FileKind, paths: Sequence[str], locked: Any
@@ -188,30 +218,41 @@ class StackReader:
         except ValidationError:
             return {}
 
-    def _load_stack(self, name: str, value: Any, path: Path, purpose: Purpose = "deploy") -> Stack:
+    def _load_stack(self, name: str, value: Any, path: Path) -> Stack:
         """Load a stack from a path, a list of paths or inline content; return a `Stack` as is."""
+        sources = self._find_sources(value, path, name)
+        if isinstance(sources, Stack):
+            return sources
+        return self._read_sources(name, sources, "deploy", {})
+
+    def _find_sources(self, value: Any, path: Path, name: str = "") -> list[Source] | Stack:
+        """Return the files of a stack, or the stack itself if it is loaded or can't be read."""
         if isinstance(value, Stack):
             return value
-        base = None
         if isinstance(value, Mapping):
-            sources = [Source(self._document, value, path)]
-        else:
-            names = [value] if isinstance(value, str) else value
-            if not _is_path_list(names):
-                message = f"expected a path or a stack, found {describe_value(value)}"
-                self._report_problem("E103", message, path)
-                return Stack(name, {}, Config(self._client.name))
-            documents = [self._read_stack_file(file_name, path) for file_name in names]
-            sources = [Source(document, document) for document in documents if document is not None]
-            if len(sources) < len(names):
-                return Stack(name, {}, Config(self._client.name))
-            base = FilePath(sources[0].document.file).parent
-        variables = TrackedVariables(self._settings.variables)
+            return [Source(self._document, value, path)]
+        names = [value] if isinstance(value, str) else value
+        if not _is_path_list(names):
+            message = f"expected a path or a stack, found {describe_value(value)}"
+            self._report_problem("E103", message, path)
+            return Stack(name, {}, Config(self._client.name))
+        documents = [self._read_stack_file(file_name, path) for file_name in names]
+        sources = [Source(document, document) for document in documents if document is not None]
+        return sources if len(sources) == len(names) else Stack(name, {}, Config(self._client.name))
+
+    def _read_sources(
+        self, name: str, sources: Sequence[Source], purpose: Purpose, overrides: Mapping[str, str]
+    ) -> Stack:
+        """Load a stack with the scenario's variables, of which `overrides` replaces some."""
+        first = sources[0].document
+        base = None if first is self._document else FilePath(first.file).parent
+        variables = TrackedVariables({**self._settings.variables, **overrides})
         files = self._settings._replace(base=base, variables=variables)
         loaded = read_stack(sources, files, purpose)
         self.problems += loaded.problems
         if self._settings.variables:
-            self.uses += find_stack_variable_uses(sources)
+            uses = find_stack_variable_uses(sources)
+            self.uses += [use for use in uses if use.name not in overrides]
         if purpose == "deploy":
             self.read.append(loaded)
         return Stack(
@@ -267,11 +308,23 @@ def _parse_command(line: str, files: Files) -> Command:
 
 
 def parse_docker_action(
-    line: str, stdin: str | bytes, scenario: Scenario, named: NamedFiles
+    line: str,
+    stdin: str | bytes,
+    scenario: Scenario,
+    named: NamedFiles,
+    env: Mapping[str, str] | None = None,
+    *,
+    keep_secrets: bool = False,
 ) -> Docker:
     """Convert a docker command line from a user or a test into an action.
 
-    Files are read through `named`, and stacks are loaded with the scenario's client and variables.
+    Args:
+        line: The command line.
+        stdin: The command's standard input.
+        scenario: The scenario that provides the client's version and the default variables.
+        named: The reader for the files that the command names.
+        env: The client's own variables. The action keeps only those that the command reads.
+        keep_secrets: True to keep the real content of secrets, for an action that is not recorded.
 
     Raises:
         UsageError: The docker client would refuse the command without contacting the daemon.
@@ -279,7 +332,7 @@ def parse_docker_action(
         ScenarioErrors: The command's stack file is invalid.
     """
     client = get_client_and_engine_versions(scenario.cluster)
-    files = Files(named, variables=scenario.variables, client=client)
+    files = Files(named, keep_secrets, variables=scenario.variables, client=client)
     command = _parse_command(line, files)
     if isinstance(command, FollowableCommand) and command.non_termination_reason is not None:
         raise Unsupported(
@@ -293,11 +346,12 @@ def parse_docker_action(
         # the key itself is used, and only its fingerprint kept
         payload = build_secret_or_config_data("secret", data, keep_secrets=True)
         return Docker(command=line, payload=payload)
-    # in quotes: a line may look like a mapping
-    document = Document(json.dumps(line, ensure_ascii=False), "command")
+    document = Document(format_scalar(line), "command")
     reader = StackReader(document, files)
     reader.use_stdin(data.decode(errors="replace"))
-    action = Docker.model_validate(reader.load_command_files(line))
+    action = Docker.model_validate(
+        reader.load_command_files({"command": line, "env": {**(env or {})}})
+    )
     variables = scenario.all_variables
     for use in reader.uses:
         if not use.is_passed_on and use.name in variables and variables[use.name].is_hidden:
@@ -305,4 +359,5 @@ def parse_docker_action(
             raise Unsupported(text, "rename the variable, or name this stack in the scenario")
     if any(problem.is_error for problem in reader.problems):
         raise ScenarioErrors(reader.problems)
-    return action
+    used = sorted(find_command_variables(action) & action.env.keys())
+    return action.model_copy(update={"env": {name: action.env[name] for name in used}})

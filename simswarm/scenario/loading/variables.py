@@ -227,15 +227,25 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
 
 
 def find_used_variables(stacks: Iterable[Stack], events: Iterable[Event]) -> set[str]:
-    """Return the names of the variables that stacks and events may reference."""
+    """Return the names of the scenario's variables that stacks and events may reference."""
     used = {name for stack in stacks for name in stack.variables}
     for event in events:
         match event.action:
-            case actions.Deploy(stack=stack) | actions.Docker(stack=Stack() as stack):
+            case actions.Deploy(stack=stack):
                 used |= stack.variables
-            case actions.Docker(parsed=(_, CreateCommand() | UpdateCommand() as command)) as docker:
-                used |= _find_passed_variables(command, docker)
+            case actions.Docker() as docker:
+                used |= find_command_variables(docker) - docker.env.keys()
     return used
+
+
+def find_command_variables(action: actions.Docker) -> frozenset[str]:
+    """Return the names of the variables that a docker command may read."""
+    match action:
+        case actions.Docker(stack=Stack() as stack):
+            return stack.variables
+        case actions.Docker(parsed=(_, CreateCommand() | UpdateCommand() as command)):
+            return frozenset(_find_passed_variables(command, action))
+    return frozenset()
 
 
 def _find_passed_variables(

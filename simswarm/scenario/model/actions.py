@@ -46,14 +46,14 @@ from simswarm.scenario.grammar.quantities import (
 )
 from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
 from simswarm.scenario.model.cluster import Link
+from simswarm.scenario.model.environment import VariableField
 from simswarm.scenario.model.images import ImageChange
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import HOUR, SECOND
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.image_names import is_image_name
-from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.control import LocalRequest, Request
+from simswarm.swarm.wire import codec, control
 from simswarm.worlds.sim.network.faults import LinkKind
 from simswarm.worlds.sim.network.kinds import KINDS
 
@@ -377,12 +377,19 @@ class Docker(ShorthandModel):
     Retries stop when the command succeeds, or when an earlier attempt whose response was lost turns
     out to have succeeded.
     """
+    env: Mapping[Text, VariableField] = Field(default_factory=dict)
+    """Variables of the docker client for this command; they override the scenario's `env`."""
     stack: StackField | None = None
     """The content of the command's stack file; set by the loader."""
     payload: SecretOrConfigDataField | None = None
     """The content of the command's secret, config or env file; set by the loader."""
     unreadable: Text | None = None
     """The reason why the command's file can't be read; set by the loader."""
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The values of `env` by name."""
+        return {name: variable.value for name, variable in self.env.items()}
 
     @property
     def parsed(self) -> CommandLine | None:
@@ -403,7 +410,7 @@ def _read_request(value: object) -> Value:
             value = codec.decode(zlib.decompressobj().decompress(packed, FRAME_LIMIT))
         except (ValueError, zlib.error, RemoteProtocolError):
             value = None
-    if isinstance(value, Request | LocalRequest):
+    if isinstance(value, control.Request | control.LocalRequest):
         return value
     hint = "only simswarm serve --record writes requests; use docker: COMMAND instead"
     raise invalid("E110", "'request' is not a valid encoded API request", hint)
@@ -434,12 +441,36 @@ class Call(FrozenModel):
     cancel: Text | None = None
     """The id of an earlier `call` event to cancel by disconnecting its client. Excludes `request`.
     """
+    advertise: Text | None = None
+    """The `ADDRESS:PORT` that the node advertises from now on. Excludes `request` and `cancel`."""
 
     @model_validator(mode="after")
     def _check_single_effect(self) -> Self:
-        if (self.request is None) == (self.cancel is None):
-            raise invalid("E102", "a 'call' event requires either 'request' or 'cancel'")
+        if sum(key is not None for key in (self.request, self.cancel, self.advertise)) != 1:
+            raise invalid("E102", "a 'call' event requires 'request', 'cancel' or 'advertise'")
         return self
+
+
+# ── clients ──────────────────────────────────────────────────────────────────────────────────
+
+
+class Request(FrozenModel):
+    """Send one request to a node's published port, through the routing mesh or in host mode."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=False,
+        involves=(),
+        story="event",
+        runs=SimulationOnly("use 'traffic' to send requests to a live swarm"),
+    )
+
+    node: Text
+    """The node to connect to."""
+    port: Annotated[Positive, Field(le=65535)] = 80
+    source: Annotated[Text | None, Field(alias="from")] = None
+    """The machine that sends the request; by default, a client that no partition affects."""
+    timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
 
 
 # ── processes ────────────────────────────────────────────────────────────────────────────────
@@ -958,6 +989,7 @@ Action: TypeAlias = (
     | Leave
     | Docker
     | Call
+    | Request
     | Crash
     | Restart
     | Pause

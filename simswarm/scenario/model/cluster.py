@@ -1,14 +1,21 @@
 """Models for the `cluster` section: the swarm's nodes, zones, network and settings.
 
-Nodes are named `m1…` (managers) and `w1…` (workers). Zones are assigned round-robin, separately for
-managers and workers, and become the label `zone`. As in Swarm, managers run tasks unless drained.
+Nodes are named `m1…` (managers) and `w1…` (workers), unless `names` lists the machines of a swarm
+that is not formed yet. Zones are assigned round-robin, separately for managers and workers, and
+become the label `zone`. As in Swarm, managers run tasks unless drained.
 """
 
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network
-from typing import Annotated, ClassVar, Literal, Self, TypeAlias
+from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
-from pydantic import AfterValidator, Field, model_validator
+from pydantic import (
+    AfterValidator,
+    Field,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+    model_validator,
+)
 
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
@@ -38,6 +45,7 @@ from simswarm.scenario.model.machines import (
     DEFAULT_MEMORY,
     Folder,
     Hostname,
+    MachineNames,
     NodeDefaults,
     Platform,
     PlatformField,
@@ -314,6 +322,10 @@ class Cluster(FrozenModel):
 
     managers: Annotated[Count, Field(ge=1, le=99)] = 3
     workers: Annotated[Count, Field(le=100_000)] = 3
+    names: MachineNames | None = None
+    """The names of the machines, instead of `managers` and `workers`; requires `formed: false`.
+    Until a swarm exists, the first machine counts as the manager and the others as workers.
+    """
     zones: tuple[Text, ...] = ()
     node: NodeDefaults = NodeDefaults()
     """The default settings for all nodes, including nodes that join later."""
@@ -341,10 +353,17 @@ class Cluster(FrozenModel):
     """If true, nodes exchange task locations by gossip, as in a real swarm. This slows the
     simulation, and affects only requests and network queries.
     """
+    requests: Switch = False
+    """If true, containers answer requests even without `traffic`, so that `request` events can be
+    injected. A `request` event in the file turns this on, and this turns `gossip` on.
+    """
     lifeguard: Switch = True
     """If false, gossip detects failures with plain SWIM. Docker always uses Lifeguard."""
     commands: Switch = False
     """If true, containers interpret simple commands, such as `sleep 5` or `sh -c 'exit 1'`."""
+    shells_exit: Switch = False
+    """If true, a task exits at once if its command is a shell without a terminal, as in Docker.
+    A shell is the default command of base images such as `alpine` and `ubuntu`."""
     digests: Switch | None = None
     """True if docker commands pin the digests of images. Default: only where that can matter, in a
     scenario with a `push` or `registry` event."""
@@ -358,6 +377,33 @@ class Cluster(FrozenModel):
     """Secret provider plugins, by name, that are installed on all machines."""
     log_drivers: ManyOrNone[Text] = ()
     """Logging plugins, such as `loki`, that are installed on all machines."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _count_named_machines(cls, data: object) -> object:
+        if not isinstance(data, Mapping) or data.get("names") is None:
+            return data
+        for key in ("managers", "workers"):
+            if key in data:
+                hint = f"remove '{key}': docker commands decide the roles of named machines"
+                raise invalid("E105", f"'{key}' can't be combined with 'names'", hint, key=key)
+        names = data["names"]
+        count = len(names) if isinstance(names, list | tuple) else 1
+        return {**data, "managers": 1, "workers": max(count - 1, 0)}
+
+    @model_serializer(mode="wrap")
+    def _omit_counts_of_named_machines(self, serialize: SerializerFunctionWrapHandler) -> Any:
+        data = serialize(self)
+        if self.names is None:
+            return data
+        return {key: value for key, value in data.items() if key not in ("managers", "workers")}
+
+    @model_validator(mode="after")
+    def _check_named_machines_are_unformed(self) -> Self:
+        if self.names is not None and self.formed:
+            hint = "add 'formed: false', or set host names: nodes: {m1: {hostname: manager1}}"
+            raise invalid("E105", "'names' requires a swarm that is not formed", hint, key="names")
+        return self
 
     @model_validator(mode="after")
     def _check_existing_resources(self) -> Self:
@@ -375,7 +421,8 @@ class Cluster(FrozenModel):
             for node in nodes:
                 if node not in known:
                     message = f"the volume '{name}' can't be on '{node}': there is no such node"
-                    raise invalid("E105", message, "nodes are m1 …, w1 …", key="existing")
+                    nodes_hint = "m1 …, w1 …" if self.names is None else ", ".join(self.names)
+                    raise invalid("E105", message, f"nodes are {nodes_hint}", key="existing")
         return self
 
     @model_validator(mode="after")
@@ -421,11 +468,15 @@ class Cluster(FrozenModel):
     @property
     def manager_names(self) -> tuple[str, ...]:
         """The names of the initial managers: `m1`, `m2` and so on."""
+        if self.names is not None:
+            return self.names[:1]
         return tuple(f"m{number}" for number in range(1, self.managers + 1))
 
     @property
     def worker_names(self) -> tuple[str, ...]:
         """The names of the initial workers: `w1`, `w2` and so on."""
+        if self.names is not None:
+            return self.names[1:]
         return tuple(f"w{number}" for number in range(1, self.workers + 1))
 
     @property

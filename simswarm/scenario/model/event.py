@@ -97,6 +97,7 @@ class Event(SourceLocatedModel):
     leave: actions.Leave | None = None
     docker: actions.Docker | None = None
     call: actions.Call | None = None
+    request: actions.Request | None = None
     crash: actions.Crash | None = None
     restart: actions.Restart | None = None
     pause: actions.Pause | None = None

@@ -11,8 +11,10 @@ from simswarm.scenario.grammar.forms import (
     describe_value,
     get_source_text,
     invalid,
+    parse_each,
 )
 from simswarm.scenario.grammar.quantities import BILLION, Cpus, Memory
+from simswarm.scenario.grammar.targets import WORDS
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import Value
 
@@ -82,6 +84,44 @@ def _parse_hostname(value: object) -> str:
             "E110", f"{describe_value(value)} is not a valid host name", "such as db01.example.com"
         )
     return get_source_text(value)
+
+
+_MACHINE_NAME = re.compile(r"[A-Za-z](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9])?")
+"""A host name without dots, because a dot separates service and node in the name of a task."""
+_RESERVED_NAMES = (*WORDS, "localhost", "outside")
+
+
+def _parse_machine_name(value: object) -> str:
+    if not isinstance(value, str) or not _MACHINE_NAME.fullmatch(value):
+        hint = "use at most 63 letters, digits, '-' and '_', beginning with a letter: worker-2"
+        raise invalid("E110", f"{describe_value(value)} is not a valid machine name", hint)
+    if value.lower() in _RESERVED_NAMES:
+        message = f"a machine can't be called '{value}', because that word is reserved"
+        raise invalid("E110", message, f"choose another name, such as {value}1")
+    return value
+
+
+def _parse_machine_names(value: object) -> tuple[str, ...]:
+    if not isinstance(value, list | tuple) or not value:
+        found = "an empty list" if isinstance(value, list | tuple) else describe_value(value)
+        message = f"expected a list of machine names, found {found}"
+        raise invalid("E103", message, "such as [node1, node2, node3]")
+    names = parse_each(_parse_machine_name, value)
+    seen: set[str] = set()
+    for index, name in enumerate(names):
+        if name.lower() in seen:
+            hint = "give each machine a unique name; upper and lower case are equivalent"
+            raise invalid("E105", f"the name '{name}' is already in use", hint, item=(index,))
+        seen.add(name.lower())
+    return names
+
+
+MachineNames = Annotated[
+    tuple[str, ...],
+    CustomSyntax(
+        _parse_machine_names, list, {"type": "array", "items": {"type": "string"}, "minItems": 1}
+    ),
+]
 
 
 def _parse_directory(value: object) -> str:

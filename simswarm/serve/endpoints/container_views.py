@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import health_check_to_json, mount_to_json
@@ -9,17 +11,19 @@ from simswarm.docker.units import format_human_duration
 from simswarm.serve.daemons import LocalContainer, make_docker_id
 from simswarm.serve.endpoints.images import IMAGE_CONFIG
 from simswarm.serve.endpoints.network_views import (
+    FIRST_EPHEMERAL_PORT,
     PREDEFINED,
     build_endpoint_json,
     find_container_task,
     get_endpoints,
     host_ports,
 )
-from simswarm.serve.local_volumes import get_volume_name, get_volume_path
 from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.request import NEVER, ApiRequest
 from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.model.specs import Port
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.volumes import get_volume_name, get_volume_path
 
 
 def _map_names_to_value(names: str, value: object) -> Json:
@@ -64,6 +68,7 @@ _MEMORY_COUNTERS = (
 _DISK_COUNTERS = (
     "io_service_bytes io_serviced io_queue io_service_time io_wait_time io_merged io_time sectors"
 )
+_PORT = re.compile("[0-9]{1,5}")
 _ANY_ADDRESSES = ("0.0.0.0", "::")
 _NETWORK_COUNTERS = "bytes packets errors dropped"
 
@@ -123,6 +128,21 @@ def _get_image_name(request: ApiRequest, state: Container) -> str:
     return state.config.image if named and named.id == state.image.id else state.image.id
 
 
+def _find_published_ports(request: ApiRequest, container: LocalContainer) -> list[Port]:
+    """Return the ports that a running container publishes on its node, without the routing mesh."""
+    state = container.state
+    if state.config.task or not state.running:
+        return host_ports(find_container_task(request, container))
+    ports: list[Port] = []
+    for key, bindings in container.settings.get("PortBindings", {}).items():
+        target, _, protocol = key.partition("/")
+        for binding in bindings if _PORT.fullmatch(target) else ():
+            ephemeral = FIRST_EPHEMERAL_PORT + int(state.id, 16) % 20_000 + len(ports)
+            published = int(binding["HostPort"]) if _PORT.fullmatch(binding["HostPort"]) else 0
+            ports.append(Port(int(target), published or ephemeral, protocol or "tcp", "host"))
+    return ports
+
+
 def build_container_summary(request: ApiRequest, container: LocalContainer) -> Json:
     """Convert a container to an entry of the `GET /containers/json` response."""
     state, config = container.state, container.state.config
@@ -138,7 +158,7 @@ def build_container_summary(request: ApiRequest, container: LocalContainer) -> J
         "Ports": [
             {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
             | {"Type": port.protocol}
-            for port in host_ports(find_container_task(request, container))
+            for port in _find_published_ports(request, container)
             for address in _ANY_ADDRESSES
         ],
         "Labels": dict(config.labels),
@@ -336,7 +356,7 @@ def _build_network_settings(request: ApiRequest, container: LocalContainer) -> J
             f"{port.target}/{port.protocol}": [
                 {"HostIp": address, "HostPort": str(port.published)} for address in _ANY_ADDRESSES
             ]
-            for port in host_ports(find_container_task(request, container))
+            for port in _find_published_ports(request, container)
         },
         **{key: value for key, value in bridge.items() if key not in per_network},
         "Networks": endpoints,

@@ -20,6 +20,7 @@ from simswarm.docker.client.filters import FilterPredicate, apply_filters, has_l
 from simswarm.docker.units import format_api_timestamp
 from simswarm.scenario.model import Event
 from simswarm.serve.daemons import LocalContainer
+from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.endpoints.container_views import (
     build_container_details,
     build_container_stats,
@@ -31,8 +32,8 @@ from simswarm.serve.endpoints.images import get_or_pull_image
 from simswarm.serve.endpoints.network_views import connect, find_network, summarize_network
 from simswarm.serve.endpoints.networks import check_attachable
 from simswarm.serve.endpoints.pruning import has_labels, parse_until_filter
+from simswarm.serve.node_control import RETURN_TIME
 from simswarm.serve.request import (
-    RETURN_TIME,
     ApiRequest,
     Routes,
     json_response,
@@ -202,7 +203,9 @@ async def _create_container(request: ApiRequest) -> Response:
         hostname=body["Hostname"],
         labels=labels(body["Labels"]),
         mounts=_parse_mounts(host_config),
-        options=ContainerOptions(tty=body["Tty"], open_stdin=body["OpenStdin"]),
+        options=ContainerOptions(
+            body["User"], body["WorkingDir"], tty=body["Tty"], open_stdin=body["OpenStdin"]
+        ),
     )
     world = request.session.world
     behaviour = world.images.of(version.name)
@@ -241,7 +244,8 @@ async def _start_container(request: ApiRequest) -> Response:
     for network in networks:
         request.daemon.connect(container, summarize_network(network), request.wall)
     request.daemon.report("start", container.state, request.wall)
-    run_in_background(_run_container_command(request, container))
+    shell = build_container_shell(request, container)
+    run_in_background(_run_container_command(request, container, shell))
     return Response(status_code=204)
 
 
@@ -252,16 +256,19 @@ def run_in_background(command: Coroutine[None, None, None]) -> None:
     process.add_done_callback(_background_tasks.discard)
 
 
-async def _run_container_command(request: ApiRequest, container: LocalContainer) -> None:
+async def _run_container_command(
+    request: ApiRequest, container: LocalContainer, shell: Shell
+) -> None:
     state, session = container.state, request.session
-    process = Shell.of(state.id, state.config).run(state.config.command + state.config.args)
+    process = shell.run(state.config.command + state.config.args)
     try:
         while state.running:
             await session.sleep(state.resume(process, request.now))
     except StopIteration as end:
         await _terminate_container(request, container, end.value)
-    except UnknownCommand:
-        pass  # The container keeps running until it is stopped.
+    except UnknownCommand as unknown:
+        # The container keeps running until it is stopped.
+        container.unknown_command = str(unknown)
 
 
 def _echoes_stdin(config: ContainerConfig) -> bool:

@@ -1,4 +1,4 @@
-"""Serve `docker exec` by running commands in the simulated shell (`sim/machine/shell.py`)."""
+"""Serve `docker exec` by running commands in the simulated shell (`exec_shell.py`)."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from starlette.responses import Response
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json
 from simswarm.serve.daemons import LocalContainer
+from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.endpoints.containers import find_running_container, run_in_background
-from simswarm.serve.endpoints.network_views import get_endpoints
 from simswarm.serve.request import ApiRequest, Routes, json_response
 from simswarm.serve.streams import STDERR, STDOUT, Chunks, RawStream, frame
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
 
@@ -64,14 +63,9 @@ async def _start_exec(request: ApiRequest) -> Response:
     container = find_running_container(request, instance["ContainerID"])
     if instance["Running"] or instance["ExitCode"] is not None:
         raise ApiError(409, f"Error: Exec command {request.ref} has already run")
-    shell = Shell.of(container.state.id, container.state.config)
-    unmask_payload = request.engines.state.unmask_payload
-    shell.files = {
-        path: replace(file, data=unmask_payload(file.data)) for path, file in shell.files.items()
-    }
+    shell = build_container_shell(request, container)
     shell.variables.update(entry.partition("=")[::2] for entry in instance["Env"])
     shell.has_terminal = instance["Tty"]
-    shell.hosts = _find_peer_addresses(request, container)
     instance["Running"] = True
     request.daemon.emit_exec_event(
         "start", container.state, request.wall, request.ref, instance["Cmd"]
@@ -88,22 +82,6 @@ async def _start_exec(request: ApiRequest) -> Response:
 async def _discard_output(output: Chunks) -> None:
     async for _ in output:
         pass
-
-
-def _find_peer_addresses(request: ApiRequest, container: LocalContainer) -> dict[str, str]:
-    """Map the names and aliases of local containers that share a network to their addresses."""
-    own_endpoints, hosts = get_endpoints(request, container), dict[str, str]()
-    for other in request.daemon.containers.values():
-        for network, endpoint in get_endpoints(request, other).items():
-            if other.state.running and network in own_endpoints and network != "bridge":
-                names = (other.state.config.name, *(endpoint["Aliases"] or ()))
-                hosts |= dict.fromkeys(names, endpoint["IPAddress"])
-    links = (
-        link.partition(":")
-        for endpoint in own_endpoints.values()
-        for link in endpoint["Links"] or ()
-    )
-    return hosts | {alias: hosts[name] for name, _, alias in links if name in hosts}
 
 
 async def _run_exec_command(

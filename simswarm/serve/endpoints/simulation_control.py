@@ -22,7 +22,8 @@ from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, actions
 from simswarm.serve.api_faults import parse_fault
-from simswarm.serve.request import RETURN_TIME, ApiRequest, Routes
+from simswarm.serve.node_control import RETURN_TIME
+from simswarm.serve.request import ApiRequest, Routes
 from simswarm.serve.session import MAX, Session, parse_speed
 from simswarm.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.serve.timestamps import Timestamps
@@ -34,6 +35,15 @@ CONVERGENCE_TIMEOUT: Duration = 10 * MINUTE
 NO_FILES_HINT = "pass the stack inline, and create secrets and configs with the docker client"
 
 
+def list_violations(session: Session) -> list[str]:
+    """Describe every violation of an invariant in the session so far."""
+    return [
+        f"{invariant.name}: {violation}"
+        for invariant in session.runner.invariants
+        for violation in invariant.violations
+    ]
+
+
 async def _get_simulation_status(request: ApiRequest) -> Json:
     session = request.session
     simulation = session.runner.simulation
@@ -43,11 +53,7 @@ async def _get_simulation_status(request: ApiRequest) -> Json:
         "digest": session.world.digest,
         "leader": simulation.view.truth.leader or None,
         "converged": simulation.convergence.is_stable(session.now),
-        "violations": [
-            f"{invariant.name}: {violation}"
-            for invariant in session.runner.invariants
-            for violation in invariant.violations
-        ],
+        "violations": list_violations(session),
         "failures": list(simulation.actions.failures.values()),
     }
 
@@ -80,19 +86,27 @@ def _compute_time_until(moment: object, session: Session) -> Duration:
     return span
 
 
+async def advance_until_converged(session: Session, timeout: Duration) -> None:
+    """Advance the clock as fast as possible until the swarm has converged.
+
+    Raises:
+        ApiError: The swarm has not converged within `timeout` nanoseconds of simulated time.
+    """
+    convergence, end = session.runner.simulation.convergence, session.now + timeout
+    await session.advance(SECOND)
+    while not convergence.is_stable(session.now):
+        if session.now >= end:
+            raise ApiError(409, f"not converged: {convergence.explain_unconverged()}")
+        await session.advance(SECOND)
+
+
 async def _advance_clock(request: ApiRequest) -> Json:
     example = "{by: 30s}, {until: 5m} or {until: converged}"
-    session, convergence = request.session, request.session.runner.simulation.convergence
+    session = request.session
     match dict(request.http.query_params) | _parse_body(request, example):
         case {"until": "converged", **rest} if rest.keys() <= {"by"}:
-            end = session.now + (
-                _parse_bounded_duration(rest["by"]) if rest else CONVERGENCE_TIMEOUT
-            )
-            await session.advance(SECOND)
-            while not convergence.is_stable(session.now):
-                if session.now >= end:
-                    raise ApiError(409, f"not converged: {convergence.explain_unconverged()}")
-                await session.advance(SECOND)
+            timeout = _parse_bounded_duration(rest["by"]) if rest else CONVERGENCE_TIMEOUT
+            await advance_until_converged(session, timeout)
         case {"until": moment, **rest} if not rest:
             await session.advance(_compute_time_until(moment, session))
         case {"by": span, **rest} if not rest:
@@ -125,11 +139,15 @@ async def _backdate_timestamps(request: ApiRequest) -> Json:
     return await _get_simulation_status(request)
 
 
-def _parse_event(session: Session, body: Json) -> Event:
+def parse_event(session: Session, body: Json) -> Event:
     """Parse and validate an injected event.
 
     The event is loaded as the last event of a synthetic scenario, whose earlier events declare the
     event ids, services and nodes that currently exist. This lets the loader check its references.
+
+    Raises:
+        ApiError: The event can't be injected, for example because its time has passed.
+        ScenarioErrors: The event is invalid.
     """
     if "call" in body or str(body.get("id")).startswith("stream-"):
         raise ApiError(400, "'call' and ids that begin with 'stream-' are reserved for recordings")
@@ -158,9 +176,27 @@ def _parse_event(session: Session, body: Json) -> Event:
             400, "the event requires gossip; restart the server with --set cluster.gossip=on"
         )
     event = loaded.events[-1]
+    if event.request is not None and not scenario.cluster.requests:
+        raise ApiError(
+            400, "no application is running; restart the server with --set cluster.requests=on"
+        )
     if loaded.origin.named_files or _event_refers_to_file(event):
         raise ApiError(400, f"an injected event can't refer to a file: {NO_FILES_HINT}")
+    _require_future_trigger(session, event, has_time="at" in body)
     return event
+
+
+def _require_future_trigger(session: Session, event: Event, *, has_time: bool) -> None:
+    end = None  # The latest time at which the event can fire, if it is known.
+    if has_time:
+        end = event.at
+    elif event.every is not None:
+        end = event.every.until
+    if event.after is not None:
+        end = session.runner.simulation.view.event_times.resolve_time(event.after)
+    if end is not None and end < session.now:
+        times = f"{end / SECOND:.3f}s is in the past: the clock is at {session.now / SECOND:.3f}s"
+        raise ApiError(400, f"the event can't fire, because {times}")
 
 
 def _event_refers_to_file(event: Event) -> bool:
@@ -202,19 +238,12 @@ async def _wait_for_commands(session: Session, event_numbers: range) -> None:
         await session.simulate_latency(RETURN_TIME)
 
 
-async def _inject_event(request: ApiRequest) -> Json:
-    session, body = request.session, _parse_body(request, "{crash: leader, for: 30s}")
-    event = _parse_event(session, body)
-    end = None  # The latest time at which the event can fire, if it is known.
-    if "at" in body:
-        end = event.at
-    elif event.every is not None:
-        end = event.every.until
-    if event.after is not None:
-        end = session.runner.simulation.view.event_times.resolve_time(event.after)
-    if end is not None and end < session.now:
-        times = f"{end / SECOND:.3f}s is in the past: the clock is at {session.now / SECOND:.3f}s"
-        raise ApiError(400, f"the event can't fire, because {times}")
+async def inject_event(session: Session, event: Event) -> list[str]:
+    """Inject a result of `parse_event`, wait for its docker commands, and return any warnings.
+
+    Raises:
+        ApiError: The event has had no effect, or one of its commands has failed.
+    """
     executor, first = session.runner.simulation.actions, session.event_count
     executor.warnings.clear()
     if event.after is None and event.when is None:
@@ -230,6 +259,12 @@ async def _inject_event(request: ApiRequest) -> Json:
     await _wait_for_commands(session, numbers)
     if failures := [executor.failures[number] for number in numbers if number in executor.failures]:
         raise ApiError(409, f"the event has failed: {'; '.join(failures)}")
+    return warnings
+
+
+async def _inject_request_body(request: ApiRequest) -> Json:
+    session, body = request.session, _parse_body(request, "{crash: leader, for: 30s}")
+    warnings = await inject_event(session, parse_event(session, body))
     return await _get_simulation_status(request) | {"warnings": warnings}
 
 
@@ -282,7 +317,7 @@ ROUTES: Routes = {
     "POST /simswarm/advance": _advance_clock,
     "POST /simswarm/speed": _set_speed,
     "POST /simswarm/backdate": _backdate_timestamps,
-    "POST /simswarm/inject": _inject_event,
+    "POST /simswarm/inject": _inject_request_body,
     "GET /simswarm/faults": _list_faults,
     "POST /simswarm/faults": _add_fault,
     "DELETE /simswarm/faults": _clear_faults,

@@ -5,20 +5,19 @@ Source: moby daemon/cluster/swarm.go and listen_addr.go, and recorded responses.
 
 from __future__ import annotations
 
-import re
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network
 
+from simswarm.docker.addresses import AddressOptions, Endpoint, format_join_refusal
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, to_api_error
 from simswarm.docker.api.object_json import (
-    SWARM_PORT,
     Json,
     cluster_spec_to_json,
     omit_empty,
     tls_info_to_json,
 )
 from simswarm.docker.client import Conversation, Done, NodeChange, operations
-from simswarm.docker.errors import Refusal, format_rpc_error
+from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.serve.endpoints.nodes import parse_availability
 from simswarm.serve.request import NEVER, ApiRequest, Routes
 from simswarm.swarm.base.values import replace
@@ -75,7 +74,7 @@ async def swarm_info(request: ApiRequest) -> Json:
     ]
     info: Json = {
         "NodeID": local_info.node_id,
-        "NodeAddr": request.daemon.address if local_info.bound else "",
+        "NodeAddr": request.address(request.name) if local_info.bound else "",
         "LocalNodeState": local_info.state,
         "ControlAvailable": node.manager is not None,
         "Error": local_info.error,
@@ -191,39 +190,15 @@ async def _update_swarm(request: ApiRequest) -> None:
 # ── creating, joining, leaving ───────────────────────────────────────────────────────────────
 
 
-def _split_host_port(address: str, default_port: int = SWARM_PORT) -> tuple[str, int]:
-    match = re.fullmatch(r"(?:tcp://)?(\[.*\]|[^:]*)(?::([0-9]{1,5}))?", address)
-    if match is None:
-        return address, default_port
-    return match[1].strip("[]"), int(match[2] or default_port)
-
-
-def _resolve_advertise_address(request: ApiRequest, body: Json) -> tuple[str, int]:
+def _resolve_advertise_address(request: ApiRequest, body: Json) -> Endpoint:
     """Return the address and port to advertise. A simulated node accepts any IP address."""
     if not body["ListenAddr"]:
         raise ApiError(400, 'invalid ListenAddr "": invalid empty address')
-    address, port = request.daemon.address, SWARM_PORT
-    interfaces = ("", "eth0", "lo", request.name)
-    if body["DataPathAddr"] not in interfaces and not _is_host_address(body["DataPathAddr"]):
-        expected = "a non-zero IP address or network interface (without a port number)"
-        raise ApiError(400, f"data path address must be {expected}")
-    for key, error in (
-        ("ListenAddr", "listen address must be an IP address"),
-        ("AdvertiseAddr", "advertise address must be a non-zero IP address"),
-    ):
-        host, port = _split_host_port(body[key], port)
-        if _is_host_address(host):
-            address = host
-        elif host not in interfaces and not (key == "ListenAddr" and host in ("0.0.0.0", "::")):
-            raise ApiError(400, f"{error} or network interface (with optional port number)")
-    return address, port
-
-
-def _is_host_address(text: str) -> bool:
+    options = AddressOptions(body["ListenAddr"], body["AdvertiseAddr"], body["DataPathAddr"])
     try:
-        return not ip_address(text).is_unspecified
-    except ValueError:
-        return False
+        return request.session.addresses.choose_endpoint(request.name, options)
+    except Refusal as refusal:
+        raise ApiError(400, refusal.error.removeprefix(FROM_DAEMON)) from None
 
 
 def _check_not_in_swarm(request: ApiRequest) -> None:
@@ -265,7 +240,7 @@ async def _init_swarm(request: ApiRequest) -> str:
     address, availability = _resolve_advertise_address(request, body), parse_availability(body)
     spec = _build_initial_spec(request, body)
     node_id = (await request.ask(control.InitSwarm(spec), control.Info)).node_id
-    request.daemon.address, request.daemon.port = address
+    request.session.advertise(request.name, address)
     extras = omit_empty(
         **_extract_unsimulated_settings(body["Spec"]), DataPathPort=body.get("DataPathPort")
     )
@@ -292,7 +267,7 @@ async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
         request, body
     )  # refuse invalid settings before the other managers are dropped
     info = await request.ask(control.ForceNewCluster(), control.Info)
-    request.daemon.address, request.daemon.port = address
+    request.session.advertise(request.name, address)
     await _await_restart(request)
     cluster = await _fetch_cluster(request)
     old, new = cluster.spec, _merge_cluster_spec(cluster.spec, requested_spec)
@@ -316,19 +291,15 @@ async def _join_swarm(request: ApiRequest) -> None:
     address, availability = _resolve_advertise_address(request, body), parse_availability(body)
     if not body["RemoteAddrs"]:
         raise ApiError(400, "at least 1 RemoteAddr is required to join")
-    host, port = _split_host_port(body["RemoteAddrs"][0])
+    remote = body["RemoteAddrs"][0]
     managers = tuple(
         name
-        for name, daemon in request.engines.state.daemons.items()
-        if host in (name, daemon.address) and port == daemon.port
+        for name in request.session.addresses.resolve_join_address(remote)
         if (node := request.engines.node(name)) and node.manager is not None
     )
     if not managers:
-        reason = f"Error while dialing dial tcp {host}:{port}: connect: connection refused"
-        raise to_api_error(
-            format_rpc_error("unavailable", f'connection error: desc = "transport: {reason}"')
-        )
-    request.daemon.address, request.daemon.port = address
+        raise Refusal(format_join_refusal(remote))
+    request.session.advertise(request.name, address)
     await request.ask(
         control.JoinSwarm(managers[:1], body["JoinToken"], availability), control.Info
     )

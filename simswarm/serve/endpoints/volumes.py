@@ -11,28 +11,12 @@ from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json
+from simswarm.runner.local_volumes import local_volume_to_json
 from simswarm.serve.endpoints.pruning import get_filter_values, has_labels, parse_bool_filter
-from simswarm.serve.local_volumes import (
-    ANONYMOUS_LABEL,
-    LocalVolume,
-    get_mounted_volumes,
-    get_volume_path,
-)
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
+from simswarm.worlds.sim.machine.volumes import ANONYMOUS_LABEL, LocalVolume, get_mounted_volumes
 
 _NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
-
-
-def _build_volume_json(request: ApiRequest, volume: LocalVolume) -> Json:
-    return {
-        "CreatedAt": request.timestamp(volume.created),
-        "Driver": volume.driver,
-        "Labels": volume.labels,
-        "Mountpoint": get_volume_path(volume.name),
-        "Name": volume.name,
-        "Options": volume.options,
-        "Scope": "local",
-    }
 
 
 def _find_containers_using(request: ApiRequest, name: str) -> list[str]:
@@ -44,7 +28,7 @@ def _find_containers_using(request: ApiRequest, name: str) -> list[str]:
 def build_volume_disk_usage(request: ApiRequest) -> list[Json]:
     """Return the node's volumes in the format of `docker system df`."""
     return [
-        _build_volume_json(request, volume)
+        local_volume_to_json(volume, request.timestamp)
         | {"UsageData": {"RefCount": len(_find_containers_using(request, name)), "Size": 0}}
         for name, volume in request.daemon.volumes.items()
     ]
@@ -55,7 +39,7 @@ async def _list_volumes(request: ApiRequest) -> Json:
     dangling = parse_bool_filter(filters, "dangling")
     names, drivers = get_filter_values(filters, "name"), get_filter_values(filters, "driver")
     volumes = [
-        _build_volume_json(request, volume)
+        local_volume_to_json(volume, request.timestamp)
         for name, volume in request.daemon.volumes.items()
         if has_labels(volume.labels or {}, filters)
         and (not names or any(matches_pattern(name, pattern) for pattern in names))
@@ -72,7 +56,7 @@ def _find_volume(request: ApiRequest) -> LocalVolume:
 
 
 async def _inspect_volume(request: ApiRequest) -> Json:
-    return _build_volume_json(request, _find_volume(request))
+    return local_volume_to_json(_find_volume(request), request.timestamp)
 
 
 async def _create_volume(request: ApiRequest) -> Response:
@@ -90,7 +74,7 @@ async def _create_volume(request: ApiRequest) -> Response:
         )
     driver, options = body.get("Driver", "local"), body.get("DriverOpts")
     request.daemon.add_volume(LocalVolume(name, request.wall, driver, labels, options))
-    return json_response(_build_volume_json(request, request.daemon.volumes[name]), 201)
+    return json_response(local_volume_to_json(request.daemon.volumes[name], request.timestamp), 201)
 
 
 async def _remove_volume(request: ApiRequest) -> Response:

@@ -43,6 +43,7 @@ from simswarm.swarm.base.engine import (
     EngineCommand,
     ListContainers,
     Outcome,
+    PullImage,
     RemoveContainer,
 )
 from simswarm.swarm.base.time import Duration
@@ -135,6 +136,13 @@ class Worker:
         assigned = [change.task for change in message.changes if isinstance(change, AssignTask)]
         self.dependencies.apply(message, assigned)
         self.volumes.apply_changes(message.changes)
+        new_tasks = tuple(
+            task.id
+            for task in assigned
+            if task.status.state is TaskState.ASSIGNED and task.id not in self._database.tasks
+        )
+        if new_tasks:
+            self._out.observe("worker.accepted", tasks=new_tasks)
         for task in assigned:
             self._add_or_update_task(task)
         if message.kind is AssignmentsKind.COMPLETE:
@@ -231,6 +239,8 @@ class Worker:
             data := build_data_trace_fields(manager.task, self.node)
         ):
             self._out.observe("task.data", **data)
+        if isinstance(command, PullImage):
+            self._out.observe("worker.pull", task=manager.task.id, image=command.image)
         id = self._out.run_engine(command, TASK_OWNER)
         self._commands[id] = manager
         return id

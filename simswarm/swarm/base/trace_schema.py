@@ -40,6 +40,11 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "`assigned` is a node or null",
         ),
         Kind(
+            "allocator.addresses",
+            "task addresses index",
+            "a task with addresses, each `NETWORK=ADDRESS`, becomes pending; `task.state` follows",
+        ),
+        Kind(
             "task.message",
             "task service slot assigned state message error index",
             "only a task's message or error changes, such as why a pending task can't be placed",
@@ -82,10 +87,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
     "consensus": (
         Kind(
             "raft.role",
-            "role term leader previous_term",
+            "role term leader previous_term cause subject",
             "a manager boots, or changes its role (follower, candidate, leader) or its term. "
             "`leader` is null if it is unknown; `previous_term` is null unless only the term has "
-            "changed",
+            "changed. `cause` is present if a simulated leader steps down: higher_term (in a "
+            "message from `subject`), transfer (of leadership to `subject`), no_quorum, removed "
+            "(from the voters) or new_cluster",
         ),
         Kind(
             "raft.member",
@@ -184,6 +191,20 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "`unpublish` a cluster volume (for the node `subject`), or by a node to `mount` or "
             "`unmount` it there; `message` is the error, if any",
         ),
+        Kind(
+            "scheduler.choice",
+            "task subject filters message",
+            "the scheduler chose the node `subject` for a task, after applying these `filters`; "
+            "`message` gives the reason. The choice takes effect only if `task.state` follows. "
+            "Recorded in swarms of up to 20 nodes",
+        ),
+        Kind(
+            "dispatcher.sent",
+            "tasks",
+            "the leader sent these tasks, which are in the state assigned, to their node",
+        ),
+        Kind("worker.accepted", "tasks", "a node received these new tasks, and stored them"),
+        Kind("worker.pull", "task image", "a node asked its engine to pull the image of a task"),
         Kind(
             "task.unbound",
             "task service slot",
@@ -448,6 +469,13 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "traffic.balancer",
             "flow action",
             "the flow's load balancer removed this node (`drop`) or added it again (`restore`)",
+        ),
+        Kind(
+            "traffic.response",
+            "port service answerer target error cause duration",
+            "the request of a `request` event to this node's `port` has ended, `duration` seconds "
+            "after it was sent. `answerer` is the task that accepted it, and `target` is that "
+            "task's node",
         ),
         Kind(
             "request.failed",

@@ -6,8 +6,8 @@ failed. Every record contains the `index` of its entry, so that the collector of
 records can drop duplicates.
 
 Invariants:
-    I1. Each change makes one record. The records of one entry come from one manager, in the order
-        of its changes.
+    I1. Each change makes at most one record of a kind. The records of one entry come from one
+        manager, in the order of its changes.
     I2. Fields have the order and meaning that `docs/trace-format.md` defines.
 
 Engine records (`engine.*`) and Raft records are emitted elsewhere.
@@ -20,7 +20,7 @@ from operator import attrgetter
 from typing import Protocol
 
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task
+from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import ReplicatedJob, format_mode, get_desired_task_count
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
@@ -82,6 +82,9 @@ class TraceObserver:
             if (old.status.message, old.status.error) != (status.message, status.error):
                 self._record_task("task.message", task, ("state", state), *texts, ("index", index))
             return
+        was_new = old is None or old.status.state is TaskState.NEW
+        if was_new and status.state is TaskState.PENDING:
+            self._record_addresses(task, index)
         self._record_task(
             "task.state",
             task,
@@ -93,6 +96,15 @@ class TraceObserver:
             ("exit_code", None if status.container is None else status.container.exit_code),
             ("index", index),
         )
+
+    def _record_addresses(self, task: Task, index: int) -> None:
+        addresses = tuple(
+            f"{network.name}={address}"
+            for network in task.networks
+            for address in network.addresses
+        )
+        if addresses:
+            self._out.observe("allocator.addresses", task=task.id, addresses=addresses, index=index)
 
     def _record_task(self, kind: str, task: Task, *fields: tuple[str, Field]) -> None:
         identity = (

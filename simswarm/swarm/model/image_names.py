@@ -70,6 +70,11 @@ def repository(text: str) -> str:
     return normalize_image_reference(text.partition("@")[0]).rpartition(":")[0]
 
 
+def shorten_digest(text: str) -> str:
+    """Abbreviate an image reference's digest for display: `nginx:1@bfb469ce3fa5`."""
+    return re.sub(r"@sha256:(.{12}).*", r"@\1", text)
+
+
 def is_same_image(first: str, second: str) -> bool:
     """Return True if two references are equivalent. Docker ignores the tag if there is a digest."""
     digest = first.partition("@")[2]

@@ -92,7 +92,7 @@ class EngineEvents:
         except RemoteProtocolError as error:
             self._out.reply(call.id, CallFailed(error.code, error.message))
             return
-        past, remaining = self._list_past_events(request), 0
+        past, remaining = self.list_past_events(request), 0
         if request.until is not None:
             remaining = request.until - self._out.now.wall
             if remaining < 0:
@@ -126,7 +126,7 @@ class EngineEvents:
             for event in build_watch_events(changes, _KINDS)
         ]
 
-    def _list_past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
+    def list_past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
         """Return the events of the requested period from the history, oldest first."""
         if request.since is None and request.until is None:
             return ()

@@ -30,11 +30,12 @@ The algorithm is in `raft/`, the log files in `wal.py`, encryption keys in `keys
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import StorageCorrupt
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.raft import (
@@ -48,6 +49,7 @@ from simswarm.swarm.raft import (
     RaftMessage,
     RawNode,
     Ready,
+    RequestVote,
     Role,
     Snapshot,
     SoftState,
@@ -102,6 +104,13 @@ _REMOVED_LEADER_TIMEOUTS = 4
 """Number of minimum election timeouts for which a removed former leader keeps running."""
 
 
+class RaftTimer(NamedTuple):
+    """The time that is left on a member's election or heartbeat timer, and its full length."""
+
+    remaining: Duration
+    period: Duration
+
+
 class Consensus:
     """A Raft member connected to its write-ahead log, snapshots, network and state machine."""
 
@@ -153,6 +162,9 @@ class Consensus:
         """True once this member has stopped: it writes and sends nothing any more."""
         self._role: Role | None = None
         self._term = 0
+        self._higher_term_message: RaftMessage | None = None
+        """The last message with a higher term, kept to trace why a leader steps down."""
+        self._is_forcing_new_cluster = False
         self._processing = False
         self._records = settings.records
         self._tick = settings.tick
@@ -271,9 +283,11 @@ class Consensus:
         if group.by_address.get(source) == peer and not self._leases and peer not in group.removed:
             if group.unreachable:
                 group.mark_reachable(peer)
-            self.raw.step(message)
-        elif self._accept_sender(source, message):
-            self.raw.step(message)
+        elif not self._accept_sender(source, message):
+            return
+        if message.term > self._term:
+            self._higher_term_message = message
+        self.raw.step(message)
 
     def receive_transport(self, source: Address, message: TransportMessage) -> None:
         """Handle a snapshot chunk, snapshot status or removal notice from an accepted sender."""
@@ -317,6 +331,8 @@ class Consensus:
         status = SnapshotStatus(chunk.term, chunk.target, chunk.source, chunk.index, arrived)
         self._out.send(source, status, self._channel_by_type[SnapshotStatus])
         if message is not None:
+            if message.term > self._term:
+                self._higher_term_message = message
             self.raw.step(message)
 
     def on_peer_lost(self, target: Address, channel: Channel = Channel.CONSENSUS) -> None:
@@ -378,8 +394,10 @@ class Consensus:
 
         The owner must pass on no messages until `force_new_cluster`, so that this index stays true.
         """
+        self._is_forcing_new_cluster = True
         self.raw.step_down()
         self.process_ready()
+        self._is_forcing_new_cluster = False
         raft = self.raw.raft
         uncommitted = raft.last_index - raft.commit
         self._out.observe("raft.alone", index=raft.commit, term=raft.term, dropped=uncommitted)
@@ -496,6 +514,24 @@ class Consensus:
         """Return True if this leader has recently received a response from a member."""
         return self.group.is_reachable(self.raw.raft, raft_id)
 
+    def read_timer(self, mono: Instant) -> RaftTimer | None:
+        """Return a leader's heartbeat timer or a voter's election timer; None for other members.
+
+        `mono` is the current time on the node's monotonic clock.
+        """
+        raft = self.raw.raft
+        if self.halted:
+            return None
+        if raft.role is Role.LEADER:
+            elapsed, ticks = raft.heartbeat_elapsed, raft.config.heartbeat_ticks
+        elif raft.is_voter:
+            elapsed, ticks = raft.election_elapsed, raft.election_timeout
+        else:
+            return None
+        later_ticks = max(ticks - elapsed - 1, 0)
+        remaining = max(self._next_tick - mono, 0) + later_ticks * self._tick
+        return RaftTimer(remaining, ticks * self._tick)
+
     # ── one Ready ────────────────────────────────────────────────────────────────────────────
 
     def _process_ready_batch(self, ready: Ready) -> None:
@@ -589,6 +625,8 @@ class Consensus:
 
     def _trace_role_change(self, role: Role, term: int, leader: RaftID) -> None:
         previous_term = self._term if role is self._role else None
+        steps_down = self._role is Role.LEADER and role is not Role.LEADER
+        cause = self._explain_step_down(term) if steps_down else {}
         self._role, self._term = role, term
         known = self.group.members.get(leader)
         self._out.observe(
@@ -597,7 +635,22 @@ class Consensus:
             term=term,
             leader=None if known is None else known.name,
             previous_term=previous_term,
+            **cause,
         )
+
+    def _explain_step_down(self, new_term: int) -> dict[str, str]:
+        """Return the trace fields that say why this leader has become a follower."""
+        message = self._higher_term_message
+        if message is not None and message.term == new_term > self._term:
+            is_transfer = isinstance(message, RequestVote) and message.transfer
+            sender = self.group.members.get(message.source)
+            return {
+                "cause": "transfer" if is_transfer else "higher_term",
+                "subject": f"raft {message.source}" if sender is None else sender.name,
+            }
+        if self._is_forcing_new_cluster:
+            return {"cause": "new_cluster"}
+        return {"cause": "no_quorum" if self.raw.raft.is_voter else "removed"}
 
 
 _all_datagrams: Mapping[type, Channel] = dict.fromkeys(CHANNELS, Channel.DATAGRAM)

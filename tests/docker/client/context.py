@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import ClientChoice
@@ -23,6 +24,7 @@ class FixedContext:
         self.variables = dict(variables or {})
         self.now = 1_767_225_600 * SECOND
         self.local_networks: LocalNetworks = {}
+        self.addresses = NodeAddresses(lambda: ("m1",))
         self.files = dict(files or {})
 
     has_swarm = False
@@ -32,6 +34,9 @@ class FixedContext:
     @property
     def local_images(self) -> LocalImages:
         raise Refusal("this client talks to a manager without an engine")
+
+    def list_local_volumes(self) -> tuple[()]:
+        return ()
 
     def network_copies(self) -> tuple[()]:
         return ()

@@ -39,7 +39,7 @@ def test_join_token_shows_how_to_join(world):
     token = cluster(world).root_ca.worker_token
     assert docker(world, "swarm join-token worker").output == (
         "To add a worker to this swarm, run the following command:\n\n"
-        f"    docker swarm join --token {token} m1:2377\n"
+        f"    docker swarm join --token {token} 10.20.0.11:2377\n"
     )
     manager = cluster(world).root_ca.manager_token
     assert docker(world, "swarm join-token -q manager").output == manager
@@ -149,7 +149,7 @@ def test_force_new_cluster_prints_the_join_command(world):
     assert said == Done(
         f"Swarm initialized: current node ({node}) is now a manager.\n\n"
         "To add a worker to this swarm, run the following command:\n\n"
-        f"    docker swarm join --token {token} m1:2377\n\n"
+        f"    docker swarm join --token {token} 10.20.0.11:2377\n\n"
         "To add a manager to this swarm, run 'docker swarm join-token manager' and follow the "
         "instructions.\n",
         "",

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import os
+import json
 import random
 import re
-import shutil
+import shlex
 from dataclasses import replace
 from statistics import median
 
 import msgspec
 import pytest
-from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
 
 import simswarm
 from simswarm.analysis.audit.page import render_audit_page
@@ -20,19 +19,21 @@ from simswarm.report.viewer import (
     Heading,
     NodeState,
     Page,
+    RunDataBuilder,
     SentMessage,
     Step,
+    build_host_page,
     build_protocol_page,
     build_raft_page,
     build_swarm_page,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.analysis.audit.audited import InProcess, audited
+from tests.browsers import open_chromium, serious_findings
 
 pytestmark = pytest.mark.slow
 expect.set_options(timeout=60_000)
 
-NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
 ATTACK = '"></script><script>window.attacked=1</script><img src=x><!--'
 REQUESTS = """\
 simswarm: 1
@@ -67,6 +68,34 @@ stack:
     gpu: {image: "gpu:1", deploy: {placement: {constraints: [node.labels.gpu==yes]}}}
 events: [{at: 10s, crash: zone=a}]
 """
+SPLIT = """\
+simswarm: 1
+name: split
+until: 60s
+cluster: {managers: 3, workers: 2}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 5}}}}
+events:
+  - {at: 10s, partition: [[m1, w1], [m2, m3, w2]], for: 30s}
+  - {at: 30s, crash: w2}
+"""
+HOST_SCRIPT = """
+const clicks = [];
+const view = new RunView({
+  seek: (t) => clicks.push(t),
+  controls: (name) =>
+    html("div", "actions", html("button", { onclick: () => clicks.push(name) }, `Crash ${name}`)),
+});
+const timeline = new Timeline([view], { preview() {}, seek() {} });
+document.querySelector("main").append(view.element);
+document.querySelector("footer").append(timeline.element);
+function poll(run, timers) {
+  view.update(run);
+  view.show(run.end);
+  view.showTimers(timers);
+  timeline.draw(run.end);
+  timeline.show(run.end);
+}
+"""
 LARGE = """\
 simswarm: 1
 name: large
@@ -82,14 +111,7 @@ events:
 
 @pytest.fixture(scope="module")
 def browser():
-    path = next(
-        filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None
-    )
-    if path is None:
-        end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
-        end("no browser: install chromium")
-    with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=path, args=NO_GPU)
+    with open_chromium() as chromium:
         window = chromium.new_context(viewport={"width": 1400, "height": 850})
         window.new_page()  # keeps the window open: a new one costs more than most tests
         yield window
@@ -126,15 +148,6 @@ def press(tab, *keys):
     return tab.evaluate("location.hash")
 
 
-def serious_findings(tab):
-    violations = Axe().run(tab).response["violations"]
-    return [
-        (violation["id"], violation["nodes"][0]["html"])
-        for violation in violations
-        if violation["impact"] in ("serious", "critical")
-    ]
-
-
 def test_a_link_shows_the_managers_view_beside_the_real_state_whatever_was_shown_before(
     visit, outage
 ):
@@ -150,6 +163,30 @@ def test_a_link_shows_the_managers_view_beside_the_real_state_whatever_was_shown
     tab.evaluate("location.hash = '#t=25'")
     expect(tab.locator(".clock")).to_contain_text("25.0 s")
     assert tab.inner_text("body") == text
+
+
+def test_a_selected_task_shows_its_path_up_to_the_selected_time(visit, outage):
+    tab = visit(outage.view(), "#t=25")
+    chip = tab.locator(".node.off .gone")
+    chip.press("Enter")
+    panel = tab.locator(".path")
+    expect(panel).to_be_focused()
+    assert re.search(
+        r"API.*orchestrator.*allocator.*scheduler.*dispatcher.*worker.*executor.*loses power",
+        panel.inner_text(),
+        re.DOTALL,
+    )
+    assert "desired state to shutdown" not in panel.inner_text()
+    assert serious_findings(tab) == []
+    tab.evaluate("location.hash = '#t=74'")
+    expect(panel).to_contain_text("desired state to shutdown")
+    tab.evaluate("location.hash = '#t=25'")
+    press(tab, "Escape")
+    expect(panel).to_be_hidden()
+    tab.locator(".queue .task").click()
+    expect(panel.locator("[aria-current=step]")).to_contain_text("waiting: the swarm has no leader")
+    panel.get_by_role("button", name="Close").click()
+    expect(tab.locator(".queue .task")).to_be_focused()
 
 
 def test_predicting_hides_every_answer(visit, outage):
@@ -310,6 +347,136 @@ def test_a_page_works_in_the_frame_of_a_notebook(visit, later_outage):
     frame = tab.frame_locator("iframe")
     frame.get_by_role("button", name="Next event").click()
     expect(frame.locator(".sentence")).to_contain_text("m1 loses power")
+
+
+@pytest.fixture(scope="module")
+def split():
+    return simswarm.run(SPLIT)
+
+
+def names_by_side(tab):
+    return [side.locator("h3").all_inner_texts() for side in tab.locator(".side").all()]
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_cards_are_grouped_by_partition_and_faults_are_on_the_time_axis(visit, split, scheme):
+    tab = visit(build_swarm_page(replace(split.recording(), command="simswarm run a")), "#t=35")
+    tab.emulate_media(color_scheme=scheme)
+    assert names_by_side(tab) == [["m1", "w1"], ["m2", "m3", "w2"]]
+    lane, span = (tab.locator(part).first.bounding_box() for part in (".faults", ".faults .span"))
+    assert (span["x"] - lane["x"], span["width"]) == pytest.approx(
+        (lane["width"] / 6, lane["width"] / 2), abs=1
+    )
+    captions = ["the network splits: m1 w1 | m2 m3 w2", "w2 loses power"]
+    assert tab.locator(".faults .caption").all_inner_texts() == captions
+    assert serious_findings(tab) == []
+    press(tab, "End")
+    assert names_by_side(tab) == [["m1", "m2", "m3", "w1", "w2"]]
+    assert "Partition" not in tab.inner_text(".stage")
+
+
+def test_predicting_hides_later_faults_and_the_end_of_a_fault(visit, split):
+    tab = visit(split.view(), "#t=20&predict")
+    assert tab.get_attribute(".faults .span", "title").endswith("(from 10.0 s)")
+    assert tab.locator(".faults .span").count() == 1
+
+
+def test_the_offered_command_crashes_the_selected_node_at_the_selected_time(visit, split):
+    run = replace(split.recording(), command="simswarm run split.yaml --seed 1")
+    tab = visit(build_swarm_page(run), "#t=5.25")
+    tab.click(".node h3:text('m2')")
+    words = shlex.split(tab.inner_text(".what-if code"))
+    assert words == [*run.command.split(), "--fork-at", "5.25s", "--with", "crash: m2"]
+    for command in ("simswarm replay split.swrun", shlex.join(words)):
+        assert visit(build_swarm_page(replace(run, command=command))).is_hidden(".what-if")
+
+
+def test_the_fixed_controls_cover_little_of_a_phone_screen(visit, split):
+    tab = visit(split.view(), "#t=35")
+    tab.set_viewport_size({"width": 390, "height": 800})
+    for part in (".slider", ".controls"):
+        expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
+    expect(tab.locator(".lanes")).not_to_be_in_viewport()
+    assert tab.locator(".slider").bounding_box()["y"] > 700
+    assert tab.evaluate("document.documentElement.scrollWidth") == 390
+
+
+@pytest.fixture
+def host(visit):
+    body = "<header><h1>host</h1></header><main></main><footer></footer>"
+    return visit(Page(build_host_page(title="host", body=body, script=HOST_SCRIPT, style="").html))
+
+
+def poll(tab, run, seconds, timers=()):
+    """Update a host page as if the run had only got to this time."""
+    builder = RunDataBuilder(run.scenario)
+    builder.add(record for record in run.records if record.t <= seconds * SECOND)
+    tab.evaluate(f"poll({json.dumps(builder.build(seconds * SECOND))}, {json.dumps(timers)})")
+
+
+def test_a_click_survives_an_update_and_the_focus_survives_a_partition(host, split):
+    poll(host, split, 11)
+    for target in ("button:text('Crash m2')", ".story li:first-child button"):
+        host.hover(target)
+        host.mouse.down()
+        poll(host, split, 25)
+        host.mouse.up()
+        poll(host, split, 11)
+    assert host.evaluate("clicks") == ["m2", 0]
+    host.focus("button:text('Crash m2')")
+    for seconds, sides in ((45, 1), (15, 2)):
+        poll(host, split, seconds)
+        assert len(names_by_side(host)) == sides
+        assert host.evaluate("document.activeElement.textContent") == "Crash m2"
+
+
+def test_the_path_of_a_task_stays_open_while_the_run_grows_and_is_rewound(host, split):
+    poll(host, split, 1)
+    host.click(".node:has(h3:text-is('w2')) .task")
+    panel = host.locator(".path")
+    expect(panel).to_contain_text("waiting: the image is being pulled")
+    poll(host, split, 31)
+    expect(panel).to_contain_text("the container is gone: w2 loses power")
+    expect(panel).to_be_focused()
+    poll(host, split, 0)
+    expect(panel).to_contain_text("This task doesn't exist at this time.")
+
+
+def test_a_rewound_view_equals_one_that_never_went_further(host, split):
+    poll(host, split, 5)
+    text = host.inner_text("body")
+    poll(host, split, 35)
+    assert "w2 loses power" in host.inner_text(".story")
+    poll(host, split, 5)
+    assert host.inner_text("body") == text
+
+
+def test_machines_without_a_swarm_say_so(host):
+    run = simswarm.run("simswarm: 1\nuntil: 1s\ncluster: {managers: 1, workers: 1, formed: false}")
+    poll(host, run, 1)
+    assert ["not in a swarm" in text for text in host.locator(".nodes > li").all_inner_texts()] == [
+        True,
+        True,
+    ]
+    assert "No leader" not in host.inner_text(".moment")
+    assert serious_findings(host) == []
+
+
+def test_a_card_shows_its_timer_until_the_timer_stops(host, split):
+    timers = [
+        {"node": "m1", "role": "leader", "remaining": 0.5, "period": 1},
+        {"node": "m2", "role": "follower", "remaining": 3, "period": 12},
+    ]
+    poll(host, split, 5, timers)
+    shown = host.locator(".timer:visible")
+    assert [" ".join(text.split()) for text in shown.all_inner_texts()] == [
+        "sends heartbeats 0.5 s",
+        "election timeout 3.0 s",
+    ]
+    assert shown.last.locator(".meter > div").evaluate("bar => bar.style.width") == "25%"
+    assert serious_findings(host) == []
+    poll(host, split, 5)
+    assert shown.count() == 0
 
 
 def median_seeks(tab, go, count):

@@ -113,3 +113,48 @@ def test_nodes_without_a_route_cannot_reach_each_other():
         create_trace_record(2 * SECOND, "", "network.routes", (("groups", ()),)),
     ]
     assert [node.links for _, node in Tracks(records).nodes["w1"]] == ["", "can't reach m1, m2", ""]
+
+
+def sides_after(*faults):
+    boots = [(name, "process.boot", {}) for name in ("a", "b", "c")]
+    records = [
+        create_trace_record(0, node, kind, tuple(fields.items()))
+        for node, kind, fields in (*boots, *faults)
+    ]
+    return [node.side for node in states(Tracks(records).nodes).values()]
+
+
+def partition(*groups, fault=1, **fields):
+    return "", "network.partition", {"groups": groups, "fault": fault} | fields
+
+
+def cut(*, oneway):
+    fields = {"sources": ("b",), "targets": ("a", "c"), "fault": 1, "loss": 1_000_000}
+    return "", "network.link", fields | {"oneway": oneway}
+
+
+@pytest.mark.parametrize(
+    ("faults", "sides"),
+    [
+        ([partition("b", "a,c")], [1, 2, 1]),
+        ([partition("a", "b,c"), partition("a,b", "c", fault=2)], [1, 2, 3]),
+        ([cut(oneway=False)], [1, 2, 1]),
+        ([cut(oneway=True)], [0, 0, 0]),
+        ([partition("a", "b")], [0, 0, 0]),  # c still reaches both
+        ([partition("a", "b,c", only=("gossip",))], [0, 0, 0]),
+        ([partition("a", "b,c"), ("", "network.heal", {"fault": 1})], [0, 0, 0]),
+        ([partition("a", "b,c,d"), ("d", "process.boot", {})], [1, 2, 2, 2]),
+    ],
+)
+def test_nodes_are_on_different_sides_only_if_no_traffic_passes_between_them(faults, sides):
+    assert sides_after(*faults) == sides
+
+
+def test_a_node_is_booting_between_getting_power_and_starting_docker():
+    records = [
+        create_trace_record(SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        create_trace_record(2 * SECOND, "w1", "process.power", (("on", True),)),
+        create_trace_record(3 * SECOND, "w1", "process.restart", ()),
+    ]
+    outages = [view.outage for _, view in Tracks(records).nodes["w1"]]
+    assert outages == ["no power", "booting", ""]

@@ -15,11 +15,11 @@ Source: docker/cli cli/command; messages recorded from docker 20.10.24.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from simswarm.docker.client.command import Command, Group, Syntax, suggest_similar_name
+from simswarm.docker.client.command import Command, CommandContext, Group
+from simswarm.docker.client.command_table import CommandTable, Help
 from simswarm.docker.client.commands import (
     image,
     network,
@@ -30,15 +30,16 @@ from simswarm.docker.client.commands import (
     swarm,
     volume,
 )
+from simswarm.docker.client.commands.descriptions import add_descriptions
 from simswarm.docker.client.commands.events import EVENTS
 from simswarm.docker.client.commands.info import INFO
 from simswarm.docker.client.older_clients import refuse_newer_syntax
+from simswarm.docker.client.script import Conversation, run_all
 from simswarm.docker.compose.client import ClientChoice
-from simswarm.docker.flags import Flag, FlagSet, ParsedArguments, UsageError
-from simswarm.swarm.base.errors import Unsupported
+from simswarm.docker.flags import ParsedArguments, UsageError
 
 GROUPS = {
-    group.name: group
+    group.name: add_descriptions(group)
     for group in (
         service.GROUP,
         node.GROUP,
@@ -52,6 +53,7 @@ GROUPS = {
         Group(
             "container",
             {},
+            aliases={"list": "ls", "ps": "ls", "remove": "rm"},
             unimplemented_commands=(
                 *("attach", "commit", "cp", "create", "diff", "exec", "export", "inspect", "kill"),
                 *("logs", "ls", "pause", "port", "prune", "rename", "restart", "rm", "run"),
@@ -62,22 +64,28 @@ GROUPS = {
     )
 }
 """The Docker command groups that are relevant to a swarm, by name."""
-_TOP_LEVEL = {
-    "events": EVENTS,
-    "info": INFO,
-    "pull": image.PULL,
-    "rmi": image.REMOVE,
-    "tag": image.TAG,
-}
-"""The top-level commands, which belong to no group."""
-_UNSUPPORTED_TOP_LEVEL = (
-    *("attach", "build", "builder", "commit", "context", "cp", "create", "diff", "exec", "export"),
-    *("history", "images", "import", "inspect", "kill", "load", "login", "logout"),
-    *("logs", "manifest", "pause", "plugin", "port", "ps", "push", "rename", "restart"),
-    *("rm", "run", "save", "search", "start", "stats", "stop", "top", "trust"),
-    *("unpause", "update", "version", "wait"),
+_TOP_LEVEL = Group(
+    "",
+    {"events": EVENTS, "info": INFO, "pull": image.PULL, "rmi": image.REMOVE, "tag": image.TAG},
+    unimplemented_commands=(
+        *("attach", "bake", "build", "builder", "buildx", "checkpoint", "commit", "compose"),
+        *("context", "cp", "create", "diff", "exec", "export", "history", "images", "import"),
+        *("inspect", "kill", "load", "login", "logout", "logs", "manifest", "pause", "plugin"),
+        *("port", "ps", "push", "rename", "restart", "rm", "run", "save", "search", "start"),
+        *("stats", "stop", "top", "trust", "unpause", "update", "version", "wait"),
+    ),
 )
-_GLOBAL = FlagSet(Flag("host", shorthand="H"), interspersed=False)
+COMMANDS = CommandTable(add_descriptions(_TOP_LEVEL), GROUPS)
+
+
+class HelpCommand(NamedTuple):
+    """A command that prints a help text, without contacting a node."""
+
+    text: str
+
+    def start(self, context: CommandContext) -> Conversation:
+        """Return the text."""
+        return Conversation(run_all(self.text))
 
 
 class CommandLine(NamedTuple):
@@ -112,43 +120,13 @@ def _parse_line_cached(line: str) -> tuple[CommandLine, ParsedArguments]:
     The result is cached, because a scenario's command lines are parsed at every stage of loading
     and again when they run.
     """
-    host, words = _split_words(line)
-    name, syntax, rest = _find_command_syntax(words)
-    flags = syntax.parse(name, rest)
-    return CommandLine(host, syntax.make(flags)), flags
-
-
-def _split_words(line: str) -> tuple[str | None, Sequence[str]]:
-    """Split a docker command line into the value of `--host` and the remaining words."""
     try:
         words = shlex.split(swarm.TOKEN_SUBSTITUTION.sub(r"@\1", line))
     except ValueError:
         raise UsageError("the command line has an unclosed quote") from None
-    if words[:1] == ["docker"]:
-        words = words[1:]
-    parsed = _GLOBAL.parse(words)
-    return parsed.last("host"), parsed.args
-
-
-def _find_command_syntax(words: Sequence[str]) -> tuple[str, Syntax, Sequence[str]]:
-    """Look up a docker subcommand, and return its name, its syntax and its remaining arguments."""
     if not words:
         raise UsageError("expected a docker command, found none", "")
-    first, name = words[0], words[1] if len(words) > 1 else ""
-    if first in _TOP_LEVEL:
-        return first, _TOP_LEVEL[first], words[1:]
-    if first in _UNSUPPORTED_TOP_LEVEL:
-        raise Unsupported(f"docker {first} is not supported yet")
-    group = GROUPS.get(first)
-    if group is None:
-        hint = suggest_similar_name(first, [*GROUPS, *_TOP_LEVEL, *_UNSUPPORTED_TOP_LEVEL])
-        raise UsageError(f"'{first}' is not a docker command.{hint}", first)
-    name = group.aliases.get(name, name)
-    full = f"{first} {name}".strip()
-    if name in group.commands:
-        return full, group.commands[name], words[2:]
-    if name in group.unimplemented_commands:
-        raise Unsupported(f"docker {full} is not supported yet")
-    raise UsageError(
-        f"'docker {full}' is not a docker command.{suggest_similar_name(name, group.known)}", name
-    )
+    selection = COMMANDS.select(words[1:] if words[0] == "docker" else words)
+    if isinstance(selection, Help):
+        return CommandLine(None, HelpCommand(selection.text)), ParsedArguments({}, {}, ())
+    return CommandLine(selection.host, selection.syntax.make(selection.parsed)), selection.parsed

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from simswarm.docker import values
+from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.api.object_json import node_to_json
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
@@ -58,7 +59,7 @@ class NodeUpdateCommand(Value, frozen=True):
 
 def _list_nodes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     nodes = yield from send_request(ListNodes(), NodeList)
-    matching = apply_filters(_nodes_to_json(nodes), parsed.filters, NODES)
+    matching = apply_filters(_nodes_to_json(nodes, context.addresses), parsed.filters, NODES)
     if parsed.is_set("quiet"):  # docker then skips the info request, even if a template needs it
         return format_node_list(matching, "", parsed.list_format)
     info = yield from send_request(GetInfo(), Info)
@@ -94,7 +95,7 @@ def _list_node_tasks(parsed: ParsedArguments, context: CommandContext) -> Script
 def _inspect_nodes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     nodes = yield from send_request(ListNodes(), NodeList)
     own_id = (yield from send_request(GetInfo(), Info)).node_id
-    json_by_id = {node["ID"]: node for node in _nodes_to_json(nodes)}
+    json_by_id = {node["ID"]: node for node in _nodes_to_json(nodes, context.addresses)}
     return format_inspect(
         "node",
         parsed,
@@ -108,11 +109,18 @@ def _find_node(nodes: Sequence[Node], name: str, own_id: str) -> Node:
     return find_by_name_or_id("node", nodes, own_id if name == SELF else name)
 
 
-def _nodes_to_json(listed: NodeList) -> list[Any]:
+def _nodes_to_json(listed: NodeList, addresses: NodeAddresses) -> list[Any]:
     managers = {manager.node_id or manager.name: manager for manager in listed.managers}
-    return [
-        node_to_json(node, managers.get(node.id, managers.get(node.name))) for node in listed.nodes
-    ]
+    result = []
+    for node in listed.nodes:
+        manager = managers.get(node.id, managers.get(node.name))
+        data = node_to_json(node, manager)
+        if node.status.address:
+            data["Status"]["Addr"] = addresses.get_ip(node.status.address)
+        if manager is not None:
+            data["ManagerStatus"]["Addr"] = str(addresses.get_endpoint(manager.address))
+        result.append(data)
+    return result
 
 
 _ROLE = make_choice_parser(

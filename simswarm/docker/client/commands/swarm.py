@@ -15,7 +15,7 @@ from itertools import chain
 from typing import Any
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import with_default_port
+from simswarm.docker.addresses import AddressOptions, Endpoint
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
     Command,
@@ -26,7 +26,6 @@ from simswarm.docker.client.command import (
     make_script_factory,
 )
 from simswarm.docker.client.script import (
-    Conversation,
     Script,
     conversation,
     expect_result,
@@ -52,6 +51,7 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.defaults import SUBNET_SIZE
 from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import Availability, ClusterSpec, ExternalCA, NodeRole
+from simswarm.swarm.node.refusals import IN_A_SWARM_TEXT, JOIN_TIMEOUT_TEXT
 from simswarm.swarm.pki.certificates import compute_root_digest
 from simswarm.swarm.wire.control import (
     CallFailed,
@@ -113,10 +113,10 @@ def _run_join_token_command(parsed: ParsedArguments, context: CommandContext) ->
         cluster = yield from _get_cluster()
         yield from _update_cluster(cluster, cluster.spec, rotation)
         notice = "" if quiet else f"Successfully rotated {role} join token.\n"
-    return (yield from run_all(notice, _show_join_token(role, quiet=quiet)))
+    return (yield from run_all(notice, _show_join_token(role, context, quiet=quiet)))
 
 
-def _show_join_token(role: str, *, quiet: bool = False) -> Script[str]:
+def _show_join_token(role: str, context: CommandContext, *, quiet: bool = False) -> Script[str]:
     """Return the `docker swarm join` command for a role, or only the token if `quiet`."""
     root_ca = (yield from _get_cluster()).root_ca
     info = yield from _fetch_info()
@@ -129,7 +129,7 @@ def _show_join_token(role: str, *, quiet: bool = False) -> Script[str]:
     )
     return (
         f"To add a {role} to this swarm, run the following command:\n\n"
-        f"    docker swarm join --token {token} {with_default_port(address)}\n"
+        f"    docker swarm join --token {token} {context.addresses.get_endpoint(address)}\n"
     )
 
 
@@ -224,8 +224,23 @@ def _rotate_root_ca(
 _NO_CA = "No CA information available"
 
 
+def _choose_endpoint(
+    options: AddressOptions, context: CommandContext
+) -> Script[tuple[str, Endpoint] | None]:
+    """Return the connected machine and its new endpoint, or None if no address option is given."""
+    if not any(options):
+        return None
+    name = (yield from _fetch_info()).name
+    return name, context.addresses.choose_endpoint(name, options)
+
+
 def _init_swarm(
-    settings: Settings, availability: Availability, context: CommandContext, *, force_new: bool
+    settings: Settings,
+    availability: Availability,
+    options: AddressOptions,
+    context: CommandContext,
+    *,
+    force_new: bool,
 ) -> Script[str]:
     """Create the swarm, then print the join command and, with autolock, the unlock key.
 
@@ -234,12 +249,16 @@ def _init_swarm(
     quorum.
     """
     lock = (_show_unlock_key(context),) if settings.get("autolock") else ()
-    return run_all(
-        (_force_new_cluster if force_new else _create_swarm)(settings, availability, context),
-        _show_join_token("worker"),
-        _MORE_MANAGERS,
-        *lock,
-    )
+
+    def create() -> Script[str]:
+        advertised = yield from _choose_endpoint(options, context)
+        create_swarm = _force_new_cluster if force_new else _create_swarm
+        message = yield from create_swarm(settings, availability, context)
+        if advertised is not None:
+            context.addresses.advertise(*advertised)
+        return message
+
+    return run_all(create(), _show_join_token("worker", context), _MORE_MANAGERS, *lock)
 
 
 def _create_swarm(
@@ -308,13 +327,32 @@ class JoinCommand(Value, frozen=True):
 
     token: str
     manager: str
+    """The manager's name or IP address, with an optional port."""
     availability: Availability = Availability.ACTIVE
+    options: AddressOptions = AddressOptions()
 
-    def start(self, context: CommandContext) -> Conversation:
+    @conversation
+    def start(self, context: CommandContext) -> Script[str]:
         """Start the requests that join the node to a swarm."""
         is_placeholder = self.token.startswith("@")
         token = context.get_join_token(self.token[1:]) if is_placeholder else self.token
-        return operations.join_swarm((self.manager,), token, self.availability)
+        advertised = yield from _choose_endpoint(self.options, context)
+        try:
+            managers = context.addresses.resolve_join_address(self.manager)
+        except Refusal:
+            if (yield from _fetch_info()).bound:  # dockerd checks this before it dials
+                raise Refusal(FROM_DAEMON + IN_A_SWARM_TEXT) from None
+            raise
+        try:
+            message = yield from operations.join_swarm(managers, token, self.availability)
+        except Refusal as refusal:
+            # After a timeout, the node continues to join in the background.
+            if advertised is not None and JOIN_TIMEOUT_TEXT in refusal.error:
+                context.addresses.advertise(*advertised)
+            raise
+        if advertised is not None:
+            context.addresses.advertise(*advertised)
+        return message
 
 
 # ── parsing ──────────────────────────────────────────────────────────────────────────────────
@@ -322,6 +360,14 @@ class JoinCommand(Value, frozen=True):
 _ROTATE = FlagSet(Flag("rotate", "switch"), QUIET)
 _ADDRESSES = (Flag("advertise-addr"), Flag("listen-addr"), Flag("data-path-addr"))
 _AVAILABILITY = {state.name.lower(): state for state in Availability}
+
+
+def _parse_address_options(parsed: ParsedArguments) -> AddressOptions:
+    return AddressOptions(
+        listen=parsed.last("listen-addr") or "",
+        advertise=parsed.last("advertise-addr") or "",
+        data_path=parsed.last("data-path-addr") or "",
+    )
 
 
 def _parse_availability(text: str) -> Availability:
@@ -469,18 +515,18 @@ def _make_init_command(parsed: ParsedArguments) -> Command:
     if port and not 1024 <= port <= 49151:
         reason = f"Datapath port number is not in valid range (1024-49151) : {port}"
         raise UsageError(FROM_DAEMON + reason, str(port))
-    force_new = parsed.is_set("force-new-cluster")
+    force_new, options = parsed.is_set("force-new-cluster"), _parse_address_options(parsed)
 
     def run(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
-        return _init_swarm(settings, availability, context, force_new=force_new)
+        return _init_swarm(settings, availability, options, context, force_new=force_new)
 
     return ScriptedCommand(run, parsed)
 
 
 def _make_join_command(parsed: ParsedArguments) -> Command:
     availability = parsed.convert_last("availability", _parse_availability) or Availability.ACTIVE
-    manager = parsed.args[0].partition(":")[0]  # addresses are names here, without ports
-    return JoinCommand(parsed.last("token") or "", manager, availability)
+    token, options = parsed.last("token") or "", _parse_address_options(parsed)
+    return JoinCommand(token, parsed.args[0], availability, options)
 
 
 GROUP = Group(

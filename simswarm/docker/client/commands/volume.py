@@ -1,7 +1,8 @@
 """Implements the `docker volume` commands for cluster volumes (Docker Engine 23 and later).
 
-Volumes of a single node are not modelled: a volume belongs to the cluster if it is created with a
-flag that only cluster volumes have. Topologies aren't modelled either.
+`ls` and `inspect` also show the local volumes that tasks have created on the node. The other
+commands only handle cluster volumes: a volume belongs to the cluster if it is created with a flag
+that only cluster volumes have. Topologies aren't modelled.
 
 Source: docker/cli cli/command/volume, cli/command/formatter/volume.go; moby
 daemon/cluster/volumes.go.
@@ -30,6 +31,7 @@ from simswarm.docker.client.objects import (
 )
 from simswarm.docker.client.operations import find_by_name_or_id, list_volumes
 from simswarm.docker.client.script import Script, conversation, send_request
+from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import (
     FORCE,
     FORMAT,
@@ -44,6 +46,7 @@ from simswarm.docker.units import natural_sort_key
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import Value, labels, replace
 from simswarm.swarm.model.networks import Driver
+from simswarm.swarm.model.objects import Volume
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.model.volumes import AccessMode, Scope, Sharing, VolumeSecret, VolumeSpec
 from simswarm.swarm.wire.control import CreateVolume, UpdateVolume, VolumeResult
@@ -63,18 +66,28 @@ class CreateVolumeCommand(Value, frozen=True):
         return (yield from send_request(CreateVolume(self.spec), VolumeResult)).volume.spec.name
 
 
+def _list_if_manager() -> Script[Sequence[Volume]]:
+    """List the cluster volumes. As in dockerd, there are none if the node can't read them."""
+    try:
+        return (yield from list_volumes())
+    except Refusal:
+        return ()
+
+
 def _list_volumes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
-    items = [volume_to_json(volume) for volume in (yield from list_volumes())]
+    items = [*context.list_local_volumes(), *map(volume_to_json, (yield from _list_if_manager()))]
     return format_volume_list(items, parsed.list_format, cluster=parsed.is_set("cluster"))
 
 
 def _inspect_volumes(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
-    known = yield from list_volumes()
+    local = {volume["Name"]: volume for volume in context.list_local_volumes()}
+    is_local_only = local.keys() >= set(parsed.args)
+    known = yield from _list_if_manager() if is_local_only else list_volumes()
     return format_inspect(
         "volume",
         parsed,
         context.versions,
-        lambda name: volume_to_json(find_by_name_or_id("volume", known, name)),
+        lambda name: local.get(name) or volume_to_json(find_by_name_or_id("volume", known, name)),
     )
 
 
@@ -102,7 +115,7 @@ CLUSTER_COLUMNS = Columns("Name Group Driver Availability Status", "", _HEADINGS
 def format_volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
     """Format the output of `volume ls`, in natural sort order by name.
 
-    With `cluster`, show the columns for cluster volumes and ignore any template.
+    With `cluster`, show only cluster volumes, with their own columns, and ignore any template.
     """
     rows = [
         {
@@ -113,17 +126,26 @@ def format_volume_list(volumes: Sequence[Json], list_format: ListFormat, *, clus
             "Labels": ",".join(f"{key}={text}" for key, text in (volume["Labels"] or {}).items()),
             "Links": "N/A",
             "Size": "N/A",
-            "Group": volume["ClusterVolume"]["Spec"].get("Group", ""),
-            "Availability": volume["ClusterVolume"]["Spec"]["Availability"],
-            "Status": _format_volume_status(volume["ClusterVolume"]),
+            **_build_cluster_fields(volume.get("ClusterVolume")),
         }
         for volume in sorted(volumes, key=lambda volume: natural_sort_key(volume["Name"]))
+        if not cluster or "ClusterVolume" in volume
     ]
     return (
         format_list(CLUSTER_COLUMNS, rows, ListFormat("", list_format.quiet))
         if cluster
         else format_list(COLUMNS, rows, list_format)
     )
+
+
+def _build_cluster_fields(volume: Json | None) -> Mapping[str, str]:
+    if volume is None:
+        return dict.fromkeys(("Group", "Availability", "Status"), "N/A")
+    return {
+        "Group": volume["Spec"].get("Group", ""),
+        "Availability": volume["Spec"]["Availability"],
+        "Status": _format_volume_status(volume),
+    }
 
 
 def _format_volume_status(volume: Json) -> str:
@@ -154,19 +176,29 @@ _AVAILABILITY = {
 }
 
 
+def is_cluster_volume_requested(parsed: ParsedArguments) -> bool:
+    """Return True if the flags of `docker volume create` select a cluster volume."""
+    return any(flag in parsed.given for flag in _CLUSTER)
+
+
 def _make_create_command(parsed: ParsedArguments) -> Command:
-    if not any(flag in parsed.given for flag in _CLUSTER):
+    if not is_cluster_volume_requested(parsed):
         raise Unsupported(
             "docker volume create would create a node-local volume, which is not modelled: add "
             "--type mount to create a cluster volume"
         )
+    return CreateVolumeCommand(_build_volume_spec(get_requested_name(parsed), parsed))
+
+
+def get_requested_name(parsed: ParsedArguments) -> str:
+    """Return the name in `docker volume create`, which is empty if the daemon is to choose one."""
     name = parsed.last("name") or ""
     if parsed.args and name:
         raise UsageError(
             "conflicting options: cannot specify a volume-name through both --name and as a "
             "positional arg"
         )
-    return CreateVolumeCommand(_build_volume_spec((*parsed.args, name)[0], parsed))
+    return (*parsed.args, name)[0]
 
 
 def _build_volume_spec(name: str, parsed: ParsedArguments) -> VolumeSpec:

@@ -61,8 +61,14 @@ def format_list(
     lines = [render(template, row) for row in ordered]
     if form.startswith("table "):
         fields = f"{columns.default_fields} {columns.extra_fields}".split()
-        lines.insert(0, render(template, {field: columns.get_heading(field) for field in fields}))
+        headings = {field: columns.get_heading(field) for field in fields}
+        lines.insert(0, render(template, Struct(columns.type, headings, Label=_get_label_heading)))
     return align_columns([line.split("\t") for line in lines])
+
+
+def _get_label_heading(key: str) -> str:
+    """Return the heading of `{{.Label KEY}}`: the words in the last part of the key."""
+    return re.sub("[-_]", " ", key.rpartition(".")[2])
 
 
 def _get_visible_fields(row: Mapping[str, Any]) -> dict[str, Any]:

@@ -467,7 +467,16 @@ class Dispatcher(ControlLoop):
         self._drivers.request_secrets(session, stream)
         if stream.pending_driver_requests:
             return
-        send_to_agent(self._out, session.route, stream.build_message(), Channel.CONTROL)
+        message = stream.build_message()
+        send_to_agent(self._out, session.route, message, Channel.CONTROL)
+        new_tasks = tuple(
+            change.task.id
+            for change in message.changes
+            if isinstance(change, dispatcher.AssignTask)
+            and change.task.status.state is TaskState.ASSIGNED
+        )
+        if new_tasks:
+            self._out.observe("dispatcher.sent", tasks=new_tasks)
 
     def _close_stream(self, session: NodeSession) -> None:
         if session.stream is not None and session.stream.modifications:

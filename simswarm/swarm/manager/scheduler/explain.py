@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.words import plural
 from simswarm.swarm.manager.scheduler.filters import Filter, FilterPipeline, create_filters
 from simswarm.swarm.manager.scheduler.nodeinfo import (
     MAX_FAILURES,
@@ -67,6 +68,47 @@ class Decision(NamedTuple):
     """The message in the task's status if no node is suitable."""
     preassigned: bool
     """True if the task was created for a specific node, so that only that node was checked."""
+
+    def describe(self) -> str:
+        """Return how many nodes were eligible, and why the chosen node was preferred."""
+        eligible = [candidate for candidate in self.candidates if candidate.fits]
+        verb = "was" if len(eligible) == 1 else "were"
+        count = f"{len(eligible)} of {plural(len(self.candidates), 'node')} {verb} eligible"
+        chosen = next((candidate for candidate in self.candidates if candidate.chosen), None)
+        if chosen is None:
+            return count
+        others = [candidate for candidate in eligible if not candidate.chosen]
+        if not others:
+            return f"{count}, so there was no alternative"
+        if not self.preferences:
+            return f"{count}, and {chosen.node} {_describe_deciding_rank(chosen, others)}"
+        others = [other for other in others if other.preference_values == chosen.preference_values]
+        group = "/".join(chosen.preference_values) or "(no label)"
+        spread = f"{count}, and the spread preference selected group {group}"
+        if not others:
+            return spread
+        return f"{spread}, in which {chosen.node} {_describe_deciding_rank(chosen, others)}"
+
+
+def _describe_deciding_rank(chosen: Candidate, others: list[Candidate]) -> str:
+    levels = (
+        ("failures", "had the fewest recent failures"),
+        ("service_tasks", "had the fewest tasks of the service"),
+        ("all_tasks", "had the fewest tasks"),
+    )
+    for field, words in levels:
+        own = getattr(chosen, field)
+        if any(getattr(other, field) < own for other in others):
+            return "was next in the round-robin order for tasks that are placed together"
+        others = [other for other in others if getattr(other, field) == own]
+        if not others:
+            return f"{words} ({own})"
+    return f"was chosen at random from the {len(others) + 1} with the fewest tasks"
+
+
+def explain_placement(tracker: Tracker, task: Task, chosen: NodeInfo, now: Instant) -> Decision:
+    """Compare the chosen node with all others, just before the scheduler places a task on it."""
+    return _DecisionRecorder(tracker, task, now).decide(list(tracker.nodes()), chosen)
 
 
 def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = None) -> Decision:

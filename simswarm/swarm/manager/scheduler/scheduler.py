@@ -28,7 +28,7 @@ from heapq import nsmallest
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.scheduler.explain import Decision, explain
+from simswarm.swarm.manager.scheduler.explain import Decision, explain, explain_placement
 from simswarm.swarm.manager.scheduler.filters import FilterPipeline
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
 from simswarm.swarm.manager.scheduler.spread import GroupPlacement
@@ -49,6 +49,8 @@ CONFIRMED = "scheduler confirmed task can run on preassigned node"
 PLACE = "place"
 FREE = "free"
 DEBOUNCE = "debounce"
+MAX_COMPARED_NODES = 20
+"""Larger swarms record no `scheduler.choice`, because each record requires checking every node."""
 
 
 class Scheduler(StagedLoop):
@@ -123,6 +125,15 @@ class Scheduler(StagedLoop):
 
     def assign(self, task: Task, info: NodeInfo) -> None:
         """Assign a task to a node in the current transaction."""
+        if self._tracker.node_count <= MAX_COMPARED_NODES:
+            decision = explain_placement(self._tracker, task, info, self._out.now.mono)
+            self._out.observe(
+                "scheduler.choice",
+                task=task.id,
+                subject=info.node.name,
+                filters=decision.filters,
+                message=decision.describe(),
+            )
         now = self._tx.now.wall
         status = TaskStatus(TaskState.ASSIGNED, now, ASSIGNED)
         placed = replace(task, node_id=info.node.id, status=status)

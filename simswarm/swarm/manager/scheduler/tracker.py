@@ -116,6 +116,11 @@ class Tracker:
         self.pending: dict[str, Task] = {}
         """Tasks created for a certain node that wait for confirmation that they fit."""
 
+    @property
+    def node_count(self) -> int:
+        """The number of nodes in the swarm."""
+        return len(self._node_ids)
+
     def nodes(self) -> Iterator[NodeInfo]:
         """Yield all nodes in order of id."""
         nodes = self._nodes

@@ -28,13 +28,14 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.machine.checks.refusal import Refusal, build_exec_error
-from simswarm.worlds.sim.machine.images import ImageBehaviour
+from simswarm.worlds.sim.machine.images import SHELLS, ImageBehaviour
 from simswarm.worlds.sim.machine.registry import Image, get_initial_image
-from simswarm.worlds.sim.machine.shell import Output, Process
+from simswarm.worlds.sim.machine.shell import Output, Process, strip_system_directory
 
 KILLED = 137
 LOST = 255
 """Exit codes: `KILLED` after SIGKILL, `LOST` if the container went down with its engine."""
+_PROGRAMS_WITHOUT_PORTS = ("cat", "ping", "sleep", "tail", "top")
 
 
 class EngineSink(Protocol):
@@ -136,6 +137,7 @@ class Container:
         self.ended: Instant | None = None
         self.output: list[OutputLine] | None = None
         """The lines that its command has printed; None if the command isn't interpreted."""
+        self._is_sleeping = False
 
     @property
     def has_health_check(self) -> bool:
@@ -164,6 +166,17 @@ class Container:
     def is_serving(self) -> bool:
         """True if the container is listening, and is healthy or has no health check."""
         return self.listening and self.healthy is not False
+
+    @property
+    def runs_no_server(self) -> bool:
+        """True if the command is known to open no port, such as `sleep 1000` or `ping HOST`."""
+        match strip_system_directory(self.config.command + self.config.args):
+            case [program, *_] if program in _PROGRAMS_WITHOUT_PORTS:
+                return True
+            case [program] if program in SHELLS:
+                return True
+            case _:
+                return self._is_sleeping
 
     @property
     def start_error(self) -> Refusal | None:
@@ -215,6 +228,7 @@ class Container:
             StopIteration: The command has exited; the value is its exit code.
             UnknownCommand: The rest of the command can't be simulated.
         """
+        self._is_sleeping = False
         try:
             while isinstance(step := next(process), Output):
                 self.output = self.output or []
@@ -224,6 +238,7 @@ class Container:
             self.output = self.output or []
             raise
         self.output = self.output or []
+        self._is_sleeping = True
         return step
 
     def log(self) -> list[OutputLine]:

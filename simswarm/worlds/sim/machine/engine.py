@@ -19,7 +19,8 @@ Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: witho
 which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
 20.10.24 (see the model card).
 See also: images (`images.py`, `node_images.py`), container state (`containers.py`), health checks
-(`health.py`), log streaming (`logreaders.py`), plugins (`plugins.py`), validation (`checks/`).
+(`health.py`), log streaming (`logreaders.py`), plugins (`plugins.py`), volumes (`volumes.py`),
+validation (`checks/`).
 """
 
 from __future__ import annotations
@@ -74,6 +75,11 @@ from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME, NodeImages
 from simswarm.worlds.sim.machine.plugins import Plugins, call_plugin
 from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, health_check_passes
+from simswarm.worlds.sim.machine.volumes import (
+    LocalVolume,
+    build_implicit_volume,
+    get_mounted_volumes,
+)
 
 REMOVE_TIME: Duration = 200 * MILLISECOND
 """Source: Docker 20.10.24, shortest times recorded between events."""
@@ -138,6 +144,10 @@ class Engine:
         self._sink = sink
         self._rules = rules
         self.containers: dict[str, Container] = {}
+        self.volumes: dict[str, LocalVolume] = {}
+        """The node's volumes by name. No engine command reads them, so they don't affect a run, and
+        the clients of `simswarm serve` may add and remove volumes.
+        """
         self.new_program: Callable[[Container], Program] | None = None
         """Factory for the application of a starting container; None in runs without traffic."""
         self.machine = Machine()
@@ -275,6 +285,9 @@ class Engine:
         config = behaviour.complete(config)
         self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour, image)
         self._sink.record_engine_action("create", config, None)
+        for name, mount in get_mounted_volumes(self.containers[id]).items():
+            volume = build_implicit_volume(name, mount, self._sink.wall(self._env.now))
+            self.volumes.setdefault(name, volume)
         return Done(container=id)
 
     def _remove_container(self, id: str) -> Script:
@@ -288,6 +301,9 @@ class Engine:
         del self.containers[id]
         del self._by_name[container.config.name]
         self._sink.record_engine_action("remove", container.config, None)
+        for name, mount in get_mounted_volumes(container).items():
+            if not mount.source:  # Swarm removes a container's anonymous volumes with it.
+                self.volumes.pop(name, None)
         return Done(container=id)
 
     def _list_containers(self, operation: _PendingEngineCommand) -> Script:
@@ -536,7 +552,7 @@ class Engine:
         return self._available_at is not None and self._available_at <= self._env.now
 
     def crash(self, *, wipe: bool, fate: Fate = "die") -> None:
-        """Discard all commands after a crash. With `wipe`, delete images and containers too."""
+        """Discard all commands after a crash. With `wipe`, delete everything on the disk too."""
         for queue in self._queues.values():
             for operation in queue:
                 operation.is_finished = True
@@ -553,6 +569,7 @@ class Engine:
             self.containers.clear()
             self._by_name.clear()
             self.machine.volumes.clear()
+            self.volumes.clear()
 
     def boot(self) -> None:
         """Start the engine. If it must stop leftover containers, it is unresponsive until then."""

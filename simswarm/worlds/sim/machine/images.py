@@ -16,13 +16,19 @@ from typing import Literal, TypeAlias
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
+from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference, repository
 from simswarm.worlds.sim.distributions import Distribution, Fixed
+from simswarm.worlds.sim.machine.shell import strip_system_directory
 
 CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
 LISTEN = Fixed(2 * SECOND)
 """The assumed time from a container's start until it accepts connections."""
+BASE_IMAGES = ("alpine", "bash", "busybox", "centos", "debian", "fedora", "ubuntu")
+"""The well-known images whose default command is a shell."""
+SHELLS = ("ash", "bash", "sh")
+_SHELL_EXIT_TIME = Fixed(10 * MILLISECOND)
+"""The assumed time that a shell takes to find that it has no input."""
 
 Sigterm: TypeAlias = Literal["finish", "drop", "ignore"]
 
@@ -130,6 +136,8 @@ class Images:
         self._default = default
         self.runs_commands = False
         """True if containers run their commands, as far as `shell.py` can interpret them."""
+        self.shells_exit = False
+        """True if a container exits at once when its command is a shell without input."""
         self.services: dict[str, ObservedService] = {}
         """The observed behaviour of services copied from a real swarm, by service name."""
         self._behaviours: dict[str, ImageBehaviour] = {}
@@ -167,7 +175,11 @@ class Images:
 
     def get_container_behaviour(self, config: ContainerConfig, image: str) -> ImageBehaviour:
         """Return the behaviour of a container that runs the image version named `image`."""
-        return self.get_service_behaviour(config.service, image, config.command + config.args)
+        behaviour = self.get_service_behaviour(config.service, image, config.command + config.args)
+        may_exit = self.shells_exit and behaviour.exit is None
+        if may_exit and _is_shell_without_input(behaviour.complete(config)):
+            return replace(behaviour, exit=Exit(_SHELL_EXIT_TIME))
+        return behaviour
 
     def interprets_command(self, config: ContainerConfig) -> bool:
         """Return True if a container's command is interpreted by the simulated shell.
@@ -180,6 +192,18 @@ class Images:
             config.image, config.command + config.args
         )
         return self.runs_commands and not is_observed
+
+
+def _is_shell_without_input(config: ContainerConfig) -> bool:
+    if config.options.tty or config.options.open_stdin:
+        return False
+    match strip_system_directory(config.command + config.args):
+        case []:
+            return repository(config.image) in BASE_IMAGES
+        case [program]:
+            return program in SHELLS
+        case _:
+            return False
 
 
 def find_matching_image_name(image: str, entries: Collection[str]) -> str:

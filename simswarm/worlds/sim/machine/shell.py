@@ -3,7 +3,7 @@
 Nothing is executed. A process is a generator that yields its output and its pauses, and returns its
 exit code. It raises `UnknownCommand` where it meets a program or syntax that isn't simulated.
 
-Programs: `true false exit sleep echo cat ls hostname tty env test [ nslookup sh -c`.
+Programs: `true false exit sleep echo cat ls hostname tty env test [ sh -c`.
 Syntax: `; && ||`, `while`, quotes, variables, `$((i+1))`, `>&2`, `trap`, `sleep N & wait`.
 """
 
@@ -74,12 +74,12 @@ class Shell:
     variables: dict[str, str] = field(default_factory=dict)
     files: Mapping[str, ContainerFile] = field(default_factory=dict)
     """The container's secrets and configs, by path."""
-    hosts: Mapping[str, str] = field(default_factory=dict)
-    """Addresses by name."""
     stdin: bytes | None = b""
     """The data on standard input, or None if it stays open without any input."""
     has_terminal: bool = False
     """Set for `docker exec -t`."""
+    directory: str = "/"
+    """The directory against which relative paths are resolved."""
     _commands: int = 0
     _depth: int = 0
     _background: Duration = 0
@@ -97,12 +97,13 @@ class Shell:
     def run(self, words: Sequence[str]) -> Process:
         """Run a program with its arguments."""
         try:
-            return (yield from self._run_program(words))
+            return (yield from self.run_program(words))
         except _ScriptExit as end:
             return int(end.args[0])
 
-    def _run_program(self, words: Sequence[str]) -> Process:
-        match [_SYSTEM_BIN_DIRECTORY.sub("", word) for word in words[:1]] + list(words[1:]):
+    def run_program(self, words: Sequence[str]) -> Process:
+        """Run one program of a command or script. A subclass may add programs."""
+        match strip_system_directory(words):
             case ["trap", _, *signals] if {"0", "EXIT", "ERR"} & {*signals} and "exit" in words[1]:
                 raise UnknownCommand(" ".join(words))  # it changes the exit code
             case ["true" | ":" | "trap", *_]:
@@ -112,7 +113,7 @@ class Shell:
             case ["exit", code]:
                 raise _ScriptExit(_parse_number(code) % 256)
             case ["exec", program, *arguments] if posixpath.basename(program) != "exec":
-                raise _ScriptExit((yield from self._run_program([program, *arguments])))
+                raise _ScriptExit((yield from self.run_program([program, *arguments])))
             case ["sleep", text]:
                 self._background = max(0, self._background - _parse_duration(text))
                 yield _parse_duration(text)
@@ -125,17 +126,13 @@ class Shell:
                 newline = b"" if "n" in flags else b"\n"
                 yield Output(" ".join(texts).encode() + newline)
             case ["echo", *texts]:
-                yield _lines_to_output([" ".join(texts)])
+                yield lines_to_output([" ".join(texts)])
             case ["hostname"]:
-                yield _lines_to_output([self.variables.get("HOSTNAME", "")])
+                yield lines_to_output([self.variables.get("HOSTNAME", "")])
             case ["tty"] if self.has_terminal:
-                yield _lines_to_output(["/dev/pts/0"])
+                yield lines_to_output(["/dev/pts/0"])
             case ["env"]:
-                yield _lines_to_output(
-                    [f"{name}={value}" for name, value in self.variables.items()]
-                )
-            case ["nslookup", name] if name in self.hosts:
-                yield _lines_to_output([f"Name:\t{name}", f"Address: {self.hosts[name]}"])
+                yield lines_to_output([f"{name}={value}" for name, value in self.variables.items()])
             case ["cat"] if self.stdin is not None:
                 yield Output(self.stdin)
             case ["cat" | "ls" as program, *paths] if paths:
@@ -156,7 +153,7 @@ class Shell:
             raise UnknownCommand(" ".join([program, *words]))
         code, output_lines, listings = 0, list[str](), list[list[str]]()
         for argument in paths:
-            path = posixpath.normpath(posixpath.join("/", argument))
+            path = posixpath.normpath(posixpath.join(self.directory, argument))
             directory = path.rstrip("/") + "/"
             inside = [
                 name.removeprefix(directory) for name in self.files if name.startswith(directory)
@@ -178,7 +175,7 @@ class Shell:
                 output_lines.append("")
             output_lines += lines
         if output_lines:
-            yield _lines_to_output(output_lines)
+            yield lines_to_output(output_lines)
         return code
 
     def _list_directory(self, directory: str, inside: Sequence[str], flags: str) -> list[str]:
@@ -254,7 +251,7 @@ class Shell:
             if token not in _TO_STDERR
             for word in self._split_into_words(token)
         ]
-        process, redirects = self._run_program(words), any(token in _TO_STDERR for token in tokens)
+        process, redirects = self.run_program(words), any(token in _TO_STDERR for token in tokens)
         while True:
             try:
                 step = next(process)
@@ -367,7 +364,13 @@ def _parse_script(tokens: deque[str], end: str, depth: int) -> _Script:
     return script
 
 
-def _lines_to_output(lines: Sequence[str]) -> Output:
+def strip_system_directory(words: Sequence[str]) -> list[str]:
+    """Remove `/bin/` or `/usr/bin/` from the name of a command's program."""
+    return [_SYSTEM_BIN_DIRECTORY.sub("", word) for word in words[:1]] + list(words[1:])
+
+
+def lines_to_output(lines: Sequence[str]) -> Output:
+    """Return the output that prints lines on stdout."""
     return Output("".join(f"{line}\n" for line in lines).encode())
 
 

@@ -1,0 +1,199 @@
+"""`simswarm play`: a multi-node Swarm playground in the browser or the terminal."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import sys
+import threading
+import webbrowser
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from simswarm.cli.exits import (
+    FAILED,
+    USAGE,
+    InvalidUsage,
+    handle_errors,
+    interrupt_on_sigterm,
+    refuse_options,
+)
+from simswarm.cli.serve import SEED
+from simswarm.cli.show import print_file_warnings
+from simswarm.cli.state import print_status, put, state, warn
+from simswarm.cli.view import has_display
+from simswarm.files.problems import ScenarioErrors
+from simswarm.swarm.base.time import SECOND
+
+if TYPE_CHECKING:
+    from simswarm.play.lessons import Lesson
+    from simswarm.play.playground import Playground
+    from simswarm.play.terminal import Terminal
+    from simswarm.scenario.model import Scenario
+
+FILE = Annotated[
+    str | None,
+    typer.Argument(
+        metavar="FILE",
+        help="A saved session or another scenario, to continue from its end. "
+        "Default: three machines that are in no swarm yet.",
+    ),
+]
+
+TERMINAL = Annotated[
+    bool,
+    typer.Option("--terminal", help="Read commands from the keyboard or a script on stdin."),
+]
+
+NODES = Annotated[
+    str | None,
+    typer.Option(metavar="N|NAME,…", help="The number of machines, or their names."),
+]
+
+FILES = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="DIR", help="Copy this directory, without links or hidden files, into memory."
+    ),
+]
+
+LESSON = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME|FILE", help="Start a guided lesson; 'list' prints the built-in lessons."
+    ),
+]
+
+PORT = Annotated[
+    int | None,
+    typer.Option(min=0, max=65535, metavar="N", help="The page's port. Default: any free port."),
+]
+
+
+@handle_errors
+def play(
+    file: FILE = None,
+    terminal: TERMINAL = False,
+    nodes: NODES = None,
+    files: FILES = None,
+    lesson: LESSON = None,
+    seed: SEED = None,
+    port: PORT = None,
+) -> None:
+    """Type docker commands into a simulated cluster, crash nodes, and rewind.
+
+    Opens a page with the live cluster, a prompt for each node and guided lessons. With --terminal,
+    the exit code is 1 if an invariant was violated, and 2 if a script has an unknown command.
+
+    Example:
+        simswarm play
+        simswarm play --terminal --nodes manager1,worker1,worker2 < tutorial.sh
+    """
+    from simswarm.play.course_files import copy_directory
+    from simswarm.play.lessons import format_lesson_list, load_lesson, load_shipped_lessons
+    from simswarm.play.playground import Playground
+
+    if state.format != "text":
+        raise InvalidUsage("simswarm play prints only text; leave out --format")
+    if lesson == "list":
+        put(*format_lesson_list(load_shipped_lessons()).splitlines())
+        return
+    if lesson is not None:
+        refuse_options("a lesson has its own machines", {"FILE": file, "--nodes": nodes})
+    if terminal:
+        refuse_options("--terminal serves no page", {"--port": port})
+    opening_lesson = None if lesson is None else load_lesson(lesson)
+    scenario = _load_scenario(file, nodes, seed)
+    is_script = terminal and not sys.stdin.isatty()
+    course_files = None if files is None else copy_directory(files)
+    playground = Playground(scenario, speed=0 if is_script else 1, files=course_files)
+    if terminal:
+        _run_terminal(playground, opening_lesson, is_script=is_script)
+    else:
+        with suppress(KeyboardInterrupt), interrupt_on_sigterm():
+            asyncio.run(_serve_page(playground, opening_lesson, port or 0))
+
+
+def _load_scenario(file: str | None, nodes: str | None, seed: int | None) -> Scenario:
+    from simswarm.play.playground import DEFAULT_NODES, load_start_scenario
+
+    if file is not None:
+        refuse_options("FILE describes the machines", {"--nodes": nodes})
+    names = DEFAULT_NODES if nodes is None else _parse_nodes(nodes)
+    try:
+        scenario = load_start_scenario(file, names, {} if seed is None else {"seed": seed})
+    except ScenarioErrors as errors:
+        if nodes is None:
+            raise
+        problem = errors.problems[0]  # Its location is in a scenario that the user never wrote.
+        raise InvalidUsage(f"--nodes: {problem.message}; {problem.hint}".rstrip("; ")) from None
+    print_file_warnings(scenario.origin.file_warnings)
+    if scenario.until:
+        print_status(f"replaying {scenario.until / SECOND:.1f} s of {file}")
+    return scenario
+
+
+def _parse_nodes(text: str) -> tuple[str, ...]:
+    """Parse `--nodes`: a number, or names separated by commas."""
+    from simswarm.play.playground import MAX_NODES
+
+    if not text.lstrip("-").isdecimal():
+        return tuple(name.strip() for name in text.split(","))
+    if len(text) > 9 or not 1 <= int(text) <= MAX_NODES:
+        raise InvalidUsage(f"--nodes: expected between 1 and {MAX_NODES} machines, found {text}")
+    return tuple(f"node{number}" for number in range(1, int(text) + 1))
+
+
+def _run_terminal(playground: Playground, lesson: Lesson | None, *, is_script: bool) -> None:
+    from simswarm.play.terminal import Terminal, run_keyboard
+
+    for stream in (sys.stdin, sys.stdout):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(errors="replace")
+    terminal = Terminal(playground, sys.stdout, sys.stderr, is_interactive=not is_script)
+    if is_script:
+        asyncio.run(_run_script(terminal, playground, lesson))
+    else:
+        machines = ", ".join(playground.nodes)
+        print_status(f"Machines: {machines}. `help` lists the commands, and Ctrl-D quits.")
+        run_keyboard(terminal, playground, lesson)
+    if terminal.outcome.has_violation:
+        raise typer.Exit(FAILED)
+    if terminal.outcome.has_unknown_command:
+        raise typer.Exit(USAGE)
+
+
+async def _run_script(terminal: Terminal, playground: Playground, lesson: Lesson | None) -> None:
+    from simswarm.play.terminal import run_script
+
+    async with playground:
+        await terminal.begin(lesson)
+        await run_script(terminal, sys.stdin)
+
+
+async def _serve_page(playground: Playground, lesson: Lesson | None, port: int) -> None:
+    from simswarm.play.lessons import load_shipped_lessons
+    from simswarm.play.playground import DIFFERENT_RUN_WARNING
+    from simswarm.play.web.server import serve_page
+
+    async with playground:
+        if playground.differs_from_recording:
+            warn(DIFFERENT_RUN_WARNING)
+        await serve_page(
+            playground,
+            port=port,
+            lessons=load_shipped_lessons(),
+            opening_lesson=lesson,
+            on_ready=_open_page,
+        )
+
+
+def _open_page(url: str) -> None:
+    put(url)
+    print_status("Open this address in a browser on this machine. Ctrl-C stops the playground.")
+    if has_display():
+        # Some browser launchers don't return until the window is closed.
+        threading.Thread(target=webbrowser.open, args=(url,), daemon=True).start()

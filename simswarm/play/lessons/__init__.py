@@ -1,0 +1,23 @@
+"""Guide a student through the playground, with lessons that are plain YAML files.
+
+    shipped/*.yaml ──> loading.py ──> Lesson ──> progress.py ──> text.py, or the page
+    a teacher's file                  model.py   which steps are done
+
+A lesson only observes the playground once it has started: students may type any command.
+"""
+
+from simswarm.play.lessons.loading import load_lesson, load_shipped_lessons
+from simswarm.play.lessons.model import Lesson, Step
+from simswarm.play.lessons.progress import LessonProgress, start_lesson
+from simswarm.play.lessons.text import format_lesson_list, format_progress
+
+__all__ = [
+    "Lesson",
+    "LessonProgress",
+    "Step",
+    "format_lesson_list",
+    "format_progress",
+    "load_lesson",
+    "load_shipped_lessons",
+    "start_lesson",
+]

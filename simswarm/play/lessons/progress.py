@@ -1,0 +1,181 @@
+"""Start a lesson in a playground, and track which of its steps are done."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from posixpath import join
+
+from simswarm.play.lessons.model import DoneWhen, Lesson, Step
+from simswarm.play.playground import FinishedCommand, Playground, load_start_scenario
+from simswarm.play.program import CommandError
+from simswarm.play.prompt import Prompt
+from simswarm.play.shell import HOME
+from simswarm.runner.state.variables import build_variables
+from simswarm.serve.request import matches_pattern
+from simswarm.serve.session import MANUAL
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.time import SECOND, Instant
+
+SETUP_LIMIT_SECONDS = 60
+"""The real time after which the setup of a lesson fails."""
+_SSH = re.compile(r"ssh (\S+) ")
+
+
+class LessonProgress:
+    """The steps of a lesson that are done. Steps are done in order."""
+
+    def __init__(self, playground: Playground, lesson: Lesson) -> None:
+        """Start at the first step. Commands that have already finished don't count."""
+        self.lesson = lesson
+        self._playground = playground
+        self._generation = playground.generation
+        self._done_times: list[Instant] = []
+        """For each done step, the session time that a rewind must not reach to keep the step."""
+        self._last_read = self._get_last_command_number()
+        """The number of the last command that was compared with a step."""
+        self._matched: FinishedCommand | None = None
+        """The command that has met the current step's `ran`."""
+
+    @property
+    def done(self) -> int:
+        """The number of steps that are done."""
+        return len(self._done_times)
+
+    @property
+    def current_step(self) -> Step | None:
+        """The first step that is not done, or None at the end of the lesson."""
+        return self.lesson.steps[self.done] if self.done < len(self.lesson.steps) else None
+
+    def update(self) -> None:
+        """Mark the steps whose requirements are met as done, and undo those that were rewound."""
+        if self._generation != self._playground.generation:
+            self._undo_rewound_steps()
+        while (step := self.current_step) is not None:
+            time = self._find_completion_time(step.done_when)
+            if time is None:
+                return
+            self._done_times.append(time)
+            self._matched = None
+
+    def _undo_rewound_steps(self) -> None:
+        resumed = self._playground.replaced_at
+        while self._done_times and self._done_times[-1] >= resumed:
+            self._done_times.pop()
+        self._generation = self._playground.generation
+        self._last_read = self._get_last_command_number()
+        self._matched = None
+
+    def _find_completion_time(self, required: DoneWhen) -> Instant | None:
+        """Return the session time of a step whose requirements are met, or None.
+
+        The commands up to the step's own are consumed, so that they don't count for the next step.
+        """
+        if required.ran is not None:
+            self._matched = self._matched or self._read_until_match(required.ran, required)
+            if self._matched is None:
+                return None
+        session = self._playground.session
+        if required.cluster is not None:
+            view = session.runner.simulation.view
+            if not required.cluster.evaluate(
+                {**build_variables(view), "time": session.now / SECOND}
+            ):
+                return None
+        if self._matched is not None:
+            # A command takes effect when it starts, so a rewind to a later time keeps its step.
+            return self._matched.started
+        self._last_read = self._get_last_command_number()
+        return session.now
+
+    def _read_until_match(self, pattern: str, required: DoneWhen) -> FinishedCommand | None:
+        for command in self._playground.history:
+            if command.number > self._last_read:
+                self._last_read = command.number
+                if _is_required_command(command, pattern, required):
+                    return command
+        return None
+
+    def _get_last_command_number(self) -> int:
+        history = self._playground.history
+        return history[-1].number if history else 0
+
+
+def _is_required_command(command: FinishedCommand, pattern: str, required: DoneWhen) -> bool:
+    words = command.line.replace("\\\n", " ").split()
+    line = " ".join(words)
+    remote = _SSH.match(line)
+    return (
+        ("--help" not in words or "--help" in pattern)
+        and required.node in (None, remote[1] if remote else command.node)
+        and required.status in ("any", "success" if command.status == 0 else "failure")
+        and matches_pattern(line, pattern)
+        and (required.output is None or matches_pattern(command.output, required.output))
+    )
+
+
+async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress:
+    """Restart a playground with a lesson's machines and files, and run the lesson's setup.
+
+    The playground keeps its seed and its speed. The setup runs as fast as possible.
+
+    Raises:
+        ScenarioError: A file can't be written, or a setup command fails.
+    """
+    seed = playground.session.runner.scenario.seed
+    await playground.restart(load_start_scenario(nodes=lesson.nodes, settings={"seed": seed}))
+    for name, content in lesson.files.items():
+        try:
+            playground.files.write(join(HOME, name), content.encode(errors="replace"))
+        except OSError as error:
+            raise _build_setup_error(lesson, f"can't write {name}: {error.strerror}") from None
+    speed = playground.session.speed
+    playground.session.set_speed(MANUAL)
+    try:
+        async with asyncio.timeout(SETUP_LIMIT_SECONDS):
+            await _run_setup(playground, lesson)
+    except TimeoutError:
+        raise _build_setup_error(lesson, f"it took more than {SETUP_LIMIT_SECONDS} s") from None
+    finally:
+        playground.session.set_speed(speed)
+    return LessonProgress(playground, lesson)
+
+
+async def _run_setup(playground: Playground, lesson: Lesson) -> None:
+    front_end = _SetupFrontEnd()
+    prompt = Prompt(playground, front_end)
+    try:
+        for command in lesson.setup:
+            front_end.last_output = ""
+            if status := await prompt.execute(command):
+                reason = f"`{command}` exited with status {status}\n{front_end.last_output}"
+                raise _build_setup_error(lesson, reason.rstrip())
+    finally:
+        prompt.close()
+
+
+def _build_setup_error(lesson: Lesson, reason: str) -> ScenarioError:
+    return ScenarioError(printable(f"the setup of the lesson '{lesson.name}' failed: {reason}"))
+
+
+class _SetupFrontEnd:
+    """A front end that displays nothing, and gives a lesson no way to create a real file."""
+
+    is_interactive = False
+    _KEPT_CHARACTERS = 1000
+
+    def __init__(self) -> None:
+        self.last_output = ""
+
+    def write(self, text: str, *, is_error: bool) -> None:
+        self.last_output = (self.last_output + text)[-self._KEPT_CHARACTERS :]
+
+    def notify(self, text: str) -> None:
+        """Ignore a notice, because nobody watches the setup."""
+
+    def save_file(self, name: str, text: str) -> None:
+        raise CommandError("a lesson's setup can't save the session")
+
+    def open_editor(self, path: str) -> None:
+        raise CommandError("a lesson's setup can't open an editor; use the key `files`")

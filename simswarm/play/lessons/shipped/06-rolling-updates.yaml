@@ -1,0 +1,97 @@
+title: "Zero-downtime updates: a good and a bad release"
+question: How does a new version go live, and what happens if it is broken?
+files:
+  stack.yml: |
+    services:
+      web:
+        image: shop/web:1
+        ports: ["8080:80"]
+        healthcheck:
+          test: curl -f http://localhost/
+          interval: 3s
+          retries: 3
+        deploy:
+          replicas: 3
+          update_config:
+            parallelism: 1
+            order: start-first
+            failure_action: rollback
+setup:
+  - docker swarm init
+  - ssh node2 docker swarm join --token $(docker swarm join-token -q worker) node1:2377
+  - ssh node3 docker swarm join --token $(docker swarm join-token -q worker) node1:2377
+steps:
+  - text: >-
+      Read the stack file. Look for the health check, and for the three rules under `update_config`.
+    node: node1
+    command: cat stack.yml
+    done_when:
+      ran: stack\.yml
+      output: update_config
+    explanation: >-
+      An update will replace one task at a time, start each new task before it stops the old one,
+      and roll back if a new task fails.
+
+  - text: Deploy version 1 as the stack `shop`, and wait until it runs.
+    node: node1
+    command: docker stack deploy -c stack.yml shop && sim wait
+    done_when:
+      cluster: services.shop_web.running >= 3
+
+  - text: >-
+      Update to version 2, and watch the tasks. Predict: how far will the number of running tasks
+      drop during the update? It replaces one task at a time, which takes a while; the 10× button,
+      or `sim speed 10`, shortens the wait.
+    node: node1
+    command: docker service update --image shop/web:2 shop_web
+    done_when:
+      cluster: services.shop_web.images['shop/web:2'] >= 3 && !services.shop_web.updating
+
+  - text: List the tasks, and compare the times at which they started and stopped.
+    node: node1
+    command: docker service ps shop_web
+    done_when:
+      ran: docker (service|stack) ps
+      output: shop/web:2
+    explanation: >-
+      The slots were updated one after another. An old task was stopped only once its replacement
+      was healthy, so at least three tasks ran at all times. For a while, both versions served
+      requests.
+
+  - text: >-
+      Version 3 has a bug. Make its health check fail in the simulation. The warning that no service
+      uses the image yet is expected.
+    node: node1
+    command: "sim event 'image: {shop/web:3: {healthy: never}}'"
+    done_when:
+      ran: sim event .*shop/web:3.*never
+
+  - text: "Release version 3. Predict: how many of the three working tasks will Swarm stop?"
+    node: node1
+    command: docker service update --detach --image shop/web:3 shop_web
+    done_when:
+      cluster: services.shop_web.image == 'shop/web:3' || services.shop_web.update_state.startsWith('rollback')
+
+  - text: "Send a request while the broken task is starting. Predict: can it reach that task?"
+    node: node1
+    command: sleep 5; curl localhost:8080
+    done_when:
+      ran: curl
+      output: Hello from
+    explanation: A task receives requests only once it is healthy, so version 2 responded.
+
+  - text: >-
+      Wait 20 seconds for the health check to give up, and list the tasks again.
+    node: node1
+    command: sleep 20; docker service ps shop_web
+    done_when:
+      ran: docker (service|stack) ps
+      output: shop/web:3 .*(Failed|Complete)
+      cluster: services.shop_web.update_state.startsWith('rollback')
+    explanation: >-
+      Version 3 was tried in one slot only. It never became healthy, so Swarm stopped it and rolled
+      the service back. The three tasks of version 2 kept running.
+conclusion: >-
+  A rolling update replaces a few tasks at a time. It avoids downtime only if you ask for that: by
+  default, Swarm stops the old task first and pauses after a failure, and without a health check it
+  considers every started container healthy.

@@ -1,0 +1,47 @@
+"""Format lessons as plain text, for the terminal."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Sequence
+
+from simswarm.play.lessons.model import Lesson
+from simswarm.play.lessons.progress import LessonProgress
+from simswarm.swarm.base.printable import printable
+
+WIDTH = 80
+
+
+def format_progress(progress: LessonProgress, since: int | None = None) -> str:
+    """Return the text that a student should read next, or "" if nothing has changed.
+
+    Args:
+        progress: The lesson and its done steps.
+        since: The number of steps that were done when text was last shown, or None at the start.
+    """
+    if since == progress.done:
+        return ""
+    lesson = progress.lesson
+    if since is None:
+        paragraphs = [_wrap(f"Lesson: {lesson.title}"), _wrap(lesson.question)]
+    else:
+        paragraphs = [
+            _wrap(f"Step {number} is done. {step.explanation or ''}")
+            for number, step in enumerate(lesson.steps[since : progress.done], start=since + 1)
+        ]
+    if (step := progress.current_step) is None:
+        paragraphs.append(_wrap(f"The lesson is complete. {lesson.conclusion}"))
+    else:
+        heading = f"Step {progress.done + 1} of {len(lesson.steps)}, on {step.node}"
+        paragraphs += [_wrap(f"{heading}: {step.text}"), textwrap.indent(step.command, "    ")]
+    return printable("\n\n".join(paragraphs)) + "\n"
+
+
+def format_lesson_list(lessons: Sequence[Lesson]) -> str:
+    """Return one line for each lesson, with its name and title."""
+    width = max(len(lesson.name) for lesson in lessons)
+    return "".join(f"{lesson.name:{width}}  {lesson.title}\n" for lesson in lessons)
+
+
+def _wrap(paragraph: str) -> str:
+    return textwrap.fill(paragraph, WIDTH, break_long_words=False, break_on_hyphens=False)

@@ -1,0 +1,245 @@
+"""Own the state that all prompts share: the simulation, the files and the command history."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple, Self
+
+from simswarm.play.shell import MemoryFiles
+from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
+from simswarm.scenario.grammar.moments import AfterEvent
+from simswarm.scenario.model import Event, Scenario
+from simswarm.serve.daemons import ApiState, Engines
+from simswarm.serve.session import MANUAL, TURN_SECONDS, Session, load_served_scenario
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
+
+DEFAULT_NODES = ("node1", "node2", "node3")
+MAX_NODES = 20
+"""The most machines that the page can show and simulate at interactive speed."""
+MAX_START_TIME: Duration = 24 * HOUR
+"""The longest scenario from which a session can continue; replaying it takes minutes."""
+HISTORY_LIMIT = 1000
+DIFFERENT_RUN_WARNING = (
+    "warning: this is not the recorded run (x-digest differs): the file, its seed or simswarm's "
+    "model version has changed since it was saved"
+)
+
+
+class FinishedCommand(NamedTuple):
+    """A command line that a prompt has run."""
+
+    number: int
+    """The position among all commands of the playground, starting at 1."""
+    node: str
+    """The node on which the command line started."""
+    line: str
+    status: int
+    output: str
+    """The end of the command's output and errors."""
+    started: Instant
+    """The session time at which the command line started."""
+
+
+class ReplayProgress(NamedTuple):
+    """The simulated time that a replay has reached, and the time at which it ends."""
+
+    now: Instant
+    end: Instant
+
+
+def load_start_scenario(
+    file: str | None = None,
+    nodes: Sequence[str] = DEFAULT_NODES,
+    settings: Mapping[str, Any] | None = None,
+) -> Scenario:
+    """Load the scenario from which a playground starts.
+
+    Args:
+        file: A scenario file or the name of a built-in scenario. The playground continues from the
+            scenario's end. By default, it starts at time 0 with machines that are in no swarm.
+        nodes: The names of the machines, if there is no file.
+        settings: Overrides in the syntax of `--set`, such as `{"seed": 7}`.
+
+    Raises:
+        ScenarioError: The scenario is invalid, is too long, or has too many nodes.
+    """
+    defaults: dict[str, Any] = {"cluster.gossip": True, "cluster.requests": True}
+    if file is None:
+        defaults |= {"cluster.formed": False, "cluster.names": list(nodes), "until": "0s"}
+        defaults["cluster.shells_exit"] = True
+    scenario = load_served_scenario(file, defaults | dict(settings or {}))
+    count = len(scenario.cluster.machines)
+    if count > MAX_NODES:
+        raise ScenarioError(f"the playground runs at most {MAX_NODES} nodes, found {count:,}")
+    end = scenario.until
+    if end is None:
+        runner = ScenarioRunner(scenario, digest=False)
+        runner.form()
+        runner.play_to_end()
+        end = runner.end
+    require_end_within_limit(end, MAX_START_TIME, "set an earlier `until`")
+    # Expectations describe the original run; they would fail the replay of a changed session.
+    return scenario.model_copy(update={"until": end, "expect": (), "sweep": None})
+
+
+class Playground:
+    """A simulated cluster that several prompts control. Use it as an async context manager.
+
+    `session` and `engines` are replaced by `rewind` and `restart`, so don't keep them across
+    commands.
+    """
+
+    def __init__(
+        self, scenario: Scenario, speed: float = MANUAL, files: MemoryFiles | None = None
+    ) -> None:
+        """Create the machines. Entering the context replays the scenario and starts the clock.
+
+        Args:
+            scenario: A result of `load_start_scenario`.
+            speed: Simulated seconds per real second. At 0, time passes only inside commands.
+            files: The initial files; by default there are none.
+        """
+        self._start_time = scenario.until or 0
+        self.engines = Engines(Session(scenario, speed))
+        self.files = files or MemoryFiles()
+        self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
+        self.differs_from_recording = False
+        """True if the initial scenario has an `x-digest` that its replay didn't reach."""
+        self.generation = 0
+        """The number of times that the session has been replaced."""
+        self.replaced_at: Instant = 0
+        """The session time from which the latest rewind or restart continued."""
+        self.replay_progress: ReplayProgress | None = None
+        """The progress of a rewind or restart, or None if none is running."""
+        self.before_replacement: list[Callable[[], None]] = []
+        """The callbacks that interrupt running commands before the session is replaced."""
+        self._clock: asyncio.Task[None] | None = None
+        self._owner: asyncio.Task[Any] | None = None
+        self._replacing = asyncio.Lock()
+
+    async def __aenter__(self) -> Self:
+        self._owner = asyncio.current_task()
+        await self._replay(self.session, self._start_time)
+        recorded = self.session.runner.scenario.x_digest
+        self.differs_from_recording = recorded not in (None, self.session.world.digest)
+        self._start_clock()
+        return self
+
+    async def __aexit__(self, *details: object) -> None:
+        try:
+            await self._stop_clock()
+        finally:
+            self.session.close()
+
+    @property
+    def session(self) -> Session:
+        """The current simulation."""
+        return self.engines.session
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of all machines, whether or not they are running or in a swarm."""
+        return tuple(self.engines.hosts)
+
+    async def wait(self, span: Duration) -> None:
+        """Let `span` of simulated time pass: at the current speed, or at once while paused."""
+        end = self.session.now + span
+        while self.session.now < end:
+            # In short steps, so that a paused clock stops soon after Ctrl-C.
+            await self.session.simulate_latency(min(SECOND, end - self.session.now))
+
+    def record_command(
+        self, node: str, line: str, status: int, output: str, started: Instant
+    ) -> None:
+        """Append a finished command line to the history."""
+        number = self.history[-1].number + 1 if self.history else 1
+        self.history.append(FinishedCommand(number, node, line, status, output, started))
+
+    async def rewind(self, to: Instant) -> None:
+        """Continue from an earlier session time, and discard all later events. Files are kept."""
+        async with self._replacing:
+            to = min(to, self.session.now)
+            scenario = _drop_later_events(self.session.build_recorded_scenario(), to)
+            # The simulation holds only placeholders for the contents of secrets and configs.
+            await self._replace_session(
+                scenario, to, ApiState(payloads=self.engines.state.payloads)
+            )
+
+    async def restart(self, scenario: Scenario) -> None:
+        """Discard the session, and start from a result of `load_start_scenario`. Files are kept."""
+        async with self._replacing:
+            await self._replace_session(scenario, scenario.until or 0, ApiState())
+
+    async def _replace_session(self, scenario: Scenario, end: Instant, state: ApiState) -> None:
+        """Replay a scenario up to `end`, and switch to it. A cancellation keeps the old session."""
+        engines = Engines(Session(scenario, self.session.speed), state)
+        await self._stop_clock()
+        try:
+            await self._replay(engines.session, end)
+            for interrupt in self.before_replacement:
+                interrupt()
+            engines.session.set_speed(self.session.speed)
+            self.engines, engines = engines, self.engines
+            self.generation += 1
+            self.replaced_at = end
+        finally:
+            engines.session.close()
+            self._start_clock()
+
+    async def _replay(self, session: Session, end: Instant) -> None:
+        """Run a new session up to `end`, yielding regularly so that progress can be displayed."""
+        last_yield = time.monotonic()
+        try:
+            while session.now < end:
+                self.replay_progress = ReplayProgress(session.now, end)
+                session.runner.advance(min(end, session.now + SECOND))
+                if time.monotonic() - last_yield > TURN_SECONDS:
+                    await asyncio.sleep(0.001)  # long enough for an HTTP request to be read
+                    last_yield = time.monotonic()
+        finally:
+            self.replay_progress = None
+
+    def _start_clock(self) -> None:
+        self._clock = asyncio.create_task(self.session.run())
+        self._clock.add_done_callback(self._on_clock_stopped)
+
+    def _on_clock_stopped(self, clock: asyncio.Task[None]) -> None:
+        """Leave the context if the simulation has raised; commands would wait for it forever."""
+        if not clock.cancelled() and self._owner is not None:
+            self._owner.cancel()
+
+    async def _stop_clock(self) -> None:
+        """Stop the clock, and raise the simulation's exception if it has failed."""
+        if self._clock is not None:
+            self._clock.cancel()
+            await asyncio.wait([self._clock])
+            with suppress(asyncio.CancelledError):
+                self._clock.result()
+
+
+def _drop_later_events(scenario: Scenario, end: Instant) -> Scenario:
+    """Remove the events that are scheduled after `end`, and the events that depend on them."""
+    kept = [event for event in scenario.events if _get_start_time(event) <= end]
+    while True:
+        dropped = {event.id for event in scenario.events} - {event.id for event in kept} - {None}
+        independent = [event for event in kept if _get_referenced_id(event) not in dropped]
+        if len(independent) == len(kept):
+            return scenario.model_copy(update={"events": tuple(kept), "until": None})
+        kept = independent
+
+
+def _get_start_time(event: Event) -> Instant:
+    """Return the earliest time at which an event can fire."""
+    return event.every.start if event.every is not None else event.at or 0
+
+
+def _get_referenced_id(event: Event) -> str | None:
+    """Return the id of the event that an event follows or heals."""
+    if isinstance(event.trigger, AfterEvent):
+        return event.trigger.id
+    return None if event.heal is None else event.heal.event

@@ -1,0 +1,1 @@
+"""Implement the commands that the playground adds to the shell."""

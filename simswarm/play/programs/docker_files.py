@@ -1,0 +1,30 @@
+"""Give docker commands the playground's in-memory files instead of the real file system."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from posixpath import join, normpath
+
+from simswarm.play.shell import MemoryFiles
+from simswarm.scenario.text.files import Kept, NamedFiles
+
+
+class CommandFiles(NamedFiles):
+    """The reader for the files that one docker command names, such as a stack and its secrets."""
+
+    def __init__(self, files: MemoryFiles, directory: str) -> None:
+        super().__init__(Path(directory))
+        self._files, self._directory = files, directory
+        self.secrets: list[bytes] = []
+        """The contents of the files that were read as secrets."""
+        self.has_read_variables = False
+        """True if an env file was read."""
+
+    def read(self, name: str, kept: Kept, max_bytes: int, base: Path | None = None) -> bytes:
+        """Return the first `max_bytes` bytes of an in-memory file, or raise `OSError`."""
+        path = normpath(join(base or self._directory, name))
+        content = self._files.read(path)[:max_bytes]
+        if kept == "fingerprint":
+            self.secrets.append(content)
+        self.has_read_variables |= kept == "variables"
+        return content

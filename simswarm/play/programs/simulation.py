@@ -1,0 +1,208 @@
+"""Implement `sim`, which injects faults, controls the clock, and rewinds and saves the session."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from simswarm.files.problems import did_you_mean
+from simswarm.files.yamltext import Document, is_too_large
+from simswarm.play.limits import check_limits
+from simswarm.play.program import CommandError, Invocation
+from simswarm.report.task_path import explain_task_path
+from simswarm.serve.endpoints.simulation_control import (
+    CONVERGENCE_TIMEOUT,
+    advance_until_converged,
+    inject_event,
+    list_violations,
+    parse_event,
+)
+from simswarm.serve.session import MAX, parse_speed
+from simswarm.swarm.base.time import SECOND, Duration, Instant, parse_duration
+
+USAGES = {
+    "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
+    "restart": ("TARGET…", "boot crashed nodes"),
+    "pause": ("TARGET…", "freeze the processes of nodes"),
+    "resume": ("TARGET…", "let paused nodes continue"),
+    "partition": ("A,B [C…]", "split the network; the remaining nodes form one more group"),
+    "heal": ("[TARGET…]", "end all network faults, or those of some nodes"),
+    "event": ("'YAML'", "inject any scenario event, such as '{crash: leader, for: 30s}'"),
+    "wait": ("", "run until the swarm has converged, for at most 10 minutes"),
+    "speed": ("FACTOR", "set the speed of the clock; 0 pauses it"),
+    "rewind": ("30s | --to 53s", "go back in time; files and variables stay"),
+    "status": ("", "print the time, the leader and the active faults"),
+    "explain": ("task NAME", "print a task's path from the API to its container"),
+    "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
+}
+"""The arguments and the summary of each subcommand."""
+_FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")
+
+
+def format_sim_help() -> str:
+    """Return one line of help for each subcommand."""
+    return "\n".join(
+        f"  {f'sim {name} {arguments}':28}  {summary}"
+        for name, (arguments, summary) in USAGES.items()
+    )
+
+
+async def sim(invocation: Invocation) -> int:
+    """Run a subcommand of `sim`."""
+    match invocation.arguments:
+        case [] | ["help" | "-h"] | [*_, "--help"]:
+            await invocation.print(format_sim_help())
+        case ["crash" | "restart" | "pause" | "resume" | "heal" as verb, *targets] if targets:
+            await _inject(invocation, {verb: _split_targets(targets)})
+        case ["heal"]:
+            await _inject(invocation, {"heal": "all"})
+        case ["partition", *groups] if groups:
+            await _inject(invocation, {"partition": [_split_targets([group]) for group in groups]})
+        case ["event", *words] if words:
+            await _inject(invocation, _parse_event_text(" ".join(words)))
+        case ["wait"]:
+            await _wait_until_converged(invocation)
+        case ["speed", factor]:
+            _set_speed(invocation, factor)
+        case ["rewind", "--to", moment]:
+            await _rewind(invocation, _parse_time(moment))
+        case ["rewind", span]:
+            await _rewind(invocation, invocation.playground.session.now - _parse_time(span))
+        case ["status"]:
+            await invocation.print("\n".join(_describe_status(invocation)))
+        case ["explain", "task", name]:
+            trace = invocation.playground.session.world.trace
+            await invocation.print("\n".join(explain_task_path(trace, name)))
+        case ["save", name]:
+            await _save(invocation, name)
+        case [name, *_] if name in USAGES:
+            raise CommandError(f"usage: sim {name} {USAGES[name][0]}".rstrip())
+        case [name, *_]:
+            hint = did_you_mean(name, USAGES) or "`sim help` lists the commands"
+            raise CommandError(f"sim: unknown command '{name}'; {hint}")
+    return 0
+
+
+def _format_time(time: Instant) -> str:
+    return f"{time / SECOND:.1f} s"
+
+
+def _split_targets(words: Sequence[str]) -> list[str]:
+    """Split words at commas, except inside parentheses, as in `random(1, workers)`."""
+    parts = (part.strip() for word in words for part in re.split(r",(?![^(]*\))", word))
+    return [part for part in parts if part]
+
+
+def _parse_event_text(text: str) -> dict[str, object]:
+    data = Document(text.strip() or "{}", "event").data
+    if not isinstance(data, dict):
+        raise CommandError("sim: expected a YAML mapping, such as '{crash: leader, for: 30s}'")
+    return data
+
+
+async def _inject(invocation: Invocation, body: dict[str, object]) -> None:
+    """Inject an event, and print what it did, with the nodes that its targets resolved to."""
+    session = invocation.playground.session
+    event = parse_event(session, body)
+    check_limits(invocation.playground, event)
+    first_record = len(session.world.trace)
+    warnings = await inject_event(session, event)
+    for record in session.world.trace[first_record:]:
+        if record.kind == "event":
+            await invocation.print(f"{_format_time(record.t)}: {record.get('text')}")
+    if (event.partition or event.heal) and (links := _describe_cut_links(invocation)):
+        await invocation.print("\n".join(links))  # Earlier partitions may still be active.
+    for warning in warnings:
+        await invocation.print_error(f"warning: {warning}")
+
+
+async def _wait_until_converged(invocation: Invocation) -> None:
+    session = invocation.playground.session
+    if session.runner.simulation.view.committed.cluster is None:
+        raise CommandError("sim: there is no swarm to wait for; `docker swarm init` creates one")
+    await advance_until_converged(session, CONVERGENCE_TIMEOUT)
+    await invocation.print(f"converged at {_format_time(session.now)}")
+
+
+def _set_speed(invocation: Invocation, text: str) -> None:
+    try:
+        speed = parse_speed(text.replace("×", "x"))
+    except ValueError:
+        speed = None
+    if speed is None or speed == MAX:
+        raise CommandError(f"sim: expected a speed factor such as 0, 1 or 10, found '{text}'")
+    # In a script, time passes only inside commands, so that its output is reproducible.
+    if invocation.front_end.is_interactive:
+        invocation.playground.session.set_speed(speed)
+
+
+def _parse_time(text: str) -> Duration:
+    """Parse a duration. A number without a unit means seconds, as for `sleep`."""
+    try:
+        span = parse_duration(f"{text}s" if text[-1:].isdecimal() else text)
+    except ValueError:
+        span = None
+    if span is None or span < 0:
+        raise CommandError(f"sim: expected a duration such as 30s or 2m, found '{text}'")
+    return span
+
+
+async def _rewind(invocation: Invocation, to: Instant) -> None:
+    now = invocation.playground.session.now
+    if not 0 <= to <= now:
+        raise CommandError(
+            f"sim: can't rewind that far: the session runs from 0 s to {_format_time(now)}; "
+            "`sim rewind --to 0s` goes back to the start"
+        )
+    await invocation.playground.rewind(to)
+    await invocation.print(f"rewound to {_format_time(to)}")
+
+
+def _describe_cut_links(invocation: Invocation) -> list[str]:
+    """Return a line for each group of nodes that can't reach some other nodes."""
+    nodes, view = invocation.playground.nodes, invocation.playground.session.runner.simulation.view
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for node in nodes:
+        others = (other for other in nodes if other != node)
+        if unreachable := tuple(other for other in others if not view.can_communicate(node, other)):
+            groups.setdefault(unreachable, []).append(node)
+    return [
+        f"{', '.join(group)} can't reach {', '.join(unreachable)}"
+        for unreachable, group in groups.items()
+    ]
+
+
+def _describe_status(invocation: Invocation) -> list[str]:
+    session = invocation.playground.session
+    simulation = session.runner.simulation
+    truth = simulation.view.truth
+    lines = [f"time {_format_time(session.now)}, leader {truth.leader or 'none'}"]
+    if simulation.view.committed.cluster is None:
+        lines.append("there is no swarm yet")
+    elif truth.leader and not simulation.view.has_working_leader():
+        reason = "is paused" if truth.leader in truth.paused else "has lost its quorum"
+        lines.append(f"{truth.leader} can't commit changes: it {reason}")
+    elif reason := simulation.convergence.explain_unconverged():
+        lines.append(f"not converged: {reason}")
+    faults = simulation.actions.describe_active_faults()
+    lines += [fault.removesuffix(" at the end").replace(" still ", " ") for fault in faults]
+    lines += _describe_cut_links(invocation)
+    return lines + [f"invariant violated: {text}" for text in list_violations(session)]
+
+
+async def _save(invocation: Invocation, name: str) -> None:
+    if not _FILE_NAME.fullmatch(name):
+        raise CommandError(
+            f"sim: expected a plain file name without '/', such as session.yaml, found '{name}'"
+        )
+    session = invocation.playground.session
+    recording, digest = session.recording(), session.world.digest
+    invocation.front_end.save_file(name, recording)
+    await invocation.print(f"saved {name} {digest}")
+    invocation.front_end.notify(
+        f"Replay the session with `simswarm run {name}`, or continue it with "
+        f"`simswarm play {name}`. Secrets are saved as fingerprints, but docker command lines are "
+        "saved as typed, including any passwords in them."
+    )
+    if is_too_large(recording):
+        invocation.front_end.notify(f"Warning: {name} is too large to load; save shorter sessions.")

@@ -1,0 +1,100 @@
+"""Implement `ssh` and `exit`, which switch the node on which a shell runs its commands.
+
+The current node is an exported shell variable, so pipelines and `$(…)` inherit it. Only a shell
+function can set a variable, so `ssh` evaluates the code that the program `plan_ssh` prints.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from simswarm.files.problems import did_you_mean
+from simswarm.play.program import CommandError, Invocation
+from simswarm.play.shell import Shell
+
+NODE_VARIABLE = "SIMSWARM_NODE"
+SSH_FAILURE = 255
+_OPTIONS_WITH_VALUE = ("-i", "-l", "-o", "-p", "-F")
+
+_LOGIN_FUNCTION = f'__login() {{ export {NODE_VARIABLE}="$1"; HOSTNAME="$1"; }}'
+_EXECUTABLE = f"""#!/bin/bash
+{_LOGIN_FUNCTION}
+code=$(__plan_ssh "$@") || exit
+case "$code" in
+    "("*) eval "$code" ;;
+    *) echo "ssh: to switch nodes in a script, run it with 'source'" >&2; exit {SSH_FAILURE} ;;
+esac
+"""
+"""The `ssh` of a child shell, such as `bash setup.sh`, which inherits no functions."""
+DEFINITIONS = f"""
+printf %s {shlex.quote(_EXECUTABLE)} > /usr/bin/ssh; chmod +x /usr/bin/ssh
+{_LOGIN_FUNCTION}
+ssh() {{ local __code; __code=$(__plan_ssh "$@") && eval "$__code"; }}
+exit() {{
+    if [ "$BASH_SUBSHELL" = 0 ] && [ "${{#FUNCNAME[@]}}" = 1 ] && [ -n "$__previous_nodes" ]; then
+        __login "${{__previous_nodes%% *}}"
+        __previous_nodes="${{__previous_nodes#* }}"
+        return "${{1:-0}}"
+    fi
+    [ -n "$__previous_nodes" ] || __has_logged_out=yes
+    builtin exit "$@"
+}}
+"""
+"""The shell code for `ssh` and `exit`. In a subshell or function, `exit` has its usual meaning."""
+
+
+class Login(NamedTuple):
+    """The state of a shell after a command."""
+
+    node: str | None
+    """The current node, or None if the user has overwritten the variable that holds it."""
+    has_logged_out: bool
+
+
+def format_login_script(node: str) -> str:
+    """Return the shell code that makes a node the current one."""
+    return (
+        f"__has_logged_out=; __previous_nodes=${{__previous_nodes-}}; __login {shlex.quote(node)}"
+    )
+
+
+def read_login(shell: Shell, nodes: Collection[str]) -> Login:
+    """Return the node that a shell is on, and whether its last command logged out."""
+    node = shell.get_variable(NODE_VARIABLE)
+    return Login(node if node in nodes else None, bool(shell.get_variable("__has_logged_out")))
+
+
+async def plan_ssh(invocation: Invocation) -> int:
+    """Print the shell code for `ssh [OPTIONS] [USER@]NODE [COMMAND…]`. Options are ignored."""
+    words = _skip_options(invocation.arguments)
+    if not words:
+        raise CommandError("usage: ssh NODE [COMMAND…]", SSH_FAILURE)
+    node = shlex.quote(_find_node(invocation, words[0].rpartition("@")[2]))
+    # Like the real ssh, join the words, and run stdin as a script if there are none.
+    command = " ".join(_skip_options(words[1:]))
+    command = command or (await invocation.read_input()).decode(errors="replace")
+    if command:
+        await invocation.print(f"(__login {node}; eval {shlex.quote(command)})")
+    else:
+        current = shlex.quote(f"{invocation.node} ")
+        await invocation.print(f'__previous_nodes={current}"$__previous_nodes"; __login {node}')
+    return 0
+
+
+def _skip_options(words: Sequence[str]) -> Sequence[str]:
+    while words and words[0].startswith("-"):
+        words = words[2:] if words[0] in _OPTIONS_WITH_VALUE else words[1:]
+    return words
+
+
+def _find_node(invocation: Invocation, host: str) -> str:
+    playground = invocation.playground
+    if host in ("localhost", "127.0.0.1"):
+        return invocation.node
+    for node in playground.nodes:
+        if host in (node, playground.engines.address(node)):
+            return node
+    hint = did_you_mean(host, playground.nodes) or f"the nodes are {', '.join(playground.nodes)}"
+    raise CommandError(f"ssh: Could not resolve hostname {host}; {hint}", SSH_FAILURE)

@@ -1,0 +1,305 @@
+"""Run one user's command lines on the playground's nodes, and enforce the limits of a command."""
+
+from __future__ import annotations
+
+import asyncio
+import codecs
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from simswarm.docker.api.errors import ApiError
+from simswarm.files.problems import ScenarioErrors
+from simswarm.play.playground import Playground
+from simswarm.play.program import (
+    FAILURE,
+    INTERRUPTED,
+    USAGE,
+    CommandError,
+    ContainerGone,
+    FrontEnd,
+    Invocation,
+    LineReader,
+    Program,
+    Question,
+)
+from simswarm.play.programs import ssh
+from simswarm.play.programs.registry import PROGRAMS, SHELL_DEFINITIONS
+from simswarm.play.programs.system import MAX_SLEEP
+from simswarm.play.shell import HOME, Shell, ShellCall, Sink
+from simswarm.serve.app import BUG_PREFIX
+from simswarm.serve.session import MANUAL, Session
+from simswarm.swarm.base.errors import SimswarmError
+from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
+
+MAX_COMMAND_LENGTH = 200_000
+MAX_SCRIPT_PROGRAM_CALLS = 2500
+"""The most programs that one command of a script may start. At a keyboard, Ctrl-C stops a loop."""
+MAX_SCRIPT_OUTPUT = 4_000_000
+"""The most characters that one command of a script may print."""
+HISTORY_OUTPUT_LENGTH = 20_000
+PAUSED_ALLOWANCE: Duration = 120 * SECOND
+"""The time by which a waiting command may advance the clock if it is typed during a pause.
+
+Without a limit, a service that never converges would make a paused clock race ahead.
+"""
+
+
+class _Execution:
+    """The output and resource use of the command line that is running."""
+
+    def __init__(self, front_end: FrontEnd, session: Session) -> None:
+        self._front_end, self.started = front_end, session.now
+        self.drives_clock_until: Instant | None = None
+        self.adapt_to_speed(session)
+        self.output_tail = ""
+        self.output_length = 0
+        self.program_calls = 0
+        self.abort: CommandError | None = None
+        """The reason why the command line was stopped early."""
+
+    def adapt_to_speed(self, session: Session) -> None:
+        """Let the command line advance the clock only if the clock is paused now."""
+        if self._front_end.is_interactive:
+            allowance = PAUSED_ALLOWANCE if session.speed == MANUAL else 0
+            self.drives_clock_until = session.now + allowance
+
+    def write(self, text: str, *, is_error: bool) -> None:
+        if text:
+            self.output_tail = (self.output_tail + text)[-HISTORY_OUTPUT_LENGTH:]
+            self.output_length += len(text)
+            self._front_end.write(text, is_error=is_error)
+
+    def write_message(self, message: str) -> None:
+        """Print a message of the prompt itself, on a line of its own."""
+        is_line_open = bool(self.output_tail) and not self.output_tail.endswith("\n")
+        if message:
+            self.write(f"\n{message}\n" if is_line_open else f"{message}\n", is_error=True)
+
+
+class Prompt:
+    """A shell session that starts on one node, with its own variables and working directory."""
+
+    def __init__(
+        self, playground: Playground, front_end: FrontEnd, node: str | None = None
+    ) -> None:
+        """Create a prompt on `node`, by default the first one. Call `close` to discard it."""
+        self._playground, self._front_end = playground, front_end
+        self._home_node = node or playground.nodes[0]
+        self.node = self._home_node
+        """The current node, which `ssh` and `exit` change."""
+        self.directory = HOME
+        self.has_logged_out = False
+        """True if the last command was an `exit` with no `ssh` or container to return from."""
+        commands = {name: partial(self._call_program, name) for name in PROGRAMS}
+        self._shell = Shell(playground.files, commands)
+        self._is_shell_prepared = False
+        self._reader: LineReader | None = None
+        self._status = 0
+        self._execution: _Execution | None = None
+        self._program_tasks: set[asyncio.Task[Any] | None] = set()
+        playground.before_replacement.append(self._on_session_replaced)
+
+    def close(self) -> None:
+        """Stop the running command, and detach from the playground."""
+        self.interrupt()
+        self._playground.before_replacement.remove(self._on_session_replaced)
+
+    @property
+    def label(self) -> str:
+        """The prompt string, such as `node1$ `."""
+        return f"{self.node}$ " if self._reader is None else self._reader.label
+
+    @property
+    def is_busy(self) -> bool:
+        """True while a command is running."""
+        return self._execution is not None
+
+    def is_complete(self, text: str) -> bool:
+        """Return False if a quote, loop, pipe, backslash or here-document needs another line."""
+        if isinstance(self._reader, Question):
+            return True
+        return len(text) > MAX_COMMAND_LENGTH or self._shell.is_complete(_make_encodable(text))
+
+    def interrupt(self) -> None:
+        """Stop the running command, or withdraw its question, as Ctrl-C does."""
+        if isinstance(self._reader, Question):
+            self._reader = None
+        self._abort(CommandError("", INTERRUPTED))
+
+    def _on_session_replaced(self) -> None:
+        self._reader = None
+        if asyncio.current_task() not in self._program_tasks:  # `sim rewind` itself continues.
+            self._abort(CommandError("interrupted: the session was rewound", INTERRUPTED))
+
+    def _abort(self, reason: CommandError) -> None:
+        if self._execution is not None and self._execution.abort is None:
+            self._execution.abort = reason
+            self._shell.cancel()
+
+    async def execute(self, text: str) -> int:
+        """Run one command, pass its output to the front end, and return its exit status."""
+        assert self._execution is None, "a prompt runs one command at a time"
+        text, node = _make_encodable(text), self.node
+        recorded = self._reader.command if isinstance(self._reader, Question) else text
+        execution = self._execution = _Execution(self._front_end, self._playground.session)
+        try:
+            self._status = await self._run_command(text, execution)
+        except CommandError as error:
+            execution.write_message(error.message)
+            self._status = error.status
+        finally:
+            self._execution = None
+        self._playground.record_command(
+            node, recorded, self._status, execution.output_tail, execution.started
+        )
+        return self._status
+
+    async def _run_command(self, text: str, execution: _Execution) -> int:
+        if len(text) > MAX_COMMAND_LENGTH:
+            raise CommandError(
+                f"bash: a command may have at most {MAX_COMMAND_LENGTH:,} characters"
+            )
+        await self._prepare_shell()
+        if (reader := self._reader) is not None:
+            if isinstance(reader, Question):
+                self._reader = None
+            elif text.split()[:1] == ["exit"]:
+                self._reader = None
+                if reader.on_exit is not None:
+                    await reader.on_exit()
+                return 0
+            self._shell.set_command("__reader", partial(self._call_reader, reader, text))
+            text = "__reader"
+        if (error := self._shell.find_syntax_error(text)) is not None:
+            raise CommandError(f"bash: {error}", USAGE)
+        if execution.abort is not None:
+            raise execution.abort
+        result = await self._shell.execute(
+            text,
+            self._create_sink(execution, is_error=False),
+            self._create_sink(execution, is_error=True),
+            previous_status=self._status,
+        )
+        login = ssh.read_login(self._shell, self._playground.nodes)
+        self.node, self.has_logged_out = login.node or self._home_node, login.has_logged_out
+        self.directory = self._shell.get_directory()
+        if execution.abort is not None:
+            raise execution.abort
+        if result.error is not None:
+            raise CommandError(f"bash: the command was stopped: {result.error}")
+        return result.status
+
+    async def _prepare_shell(self) -> None:
+        """Define the shell functions, and tell the shell which node it is on."""
+        if self.node not in self._playground.nodes:  # A rewind or a lesson has removed the node.
+            self.node = self._home_node = self._playground.nodes[0]
+        definitions = "" if self._is_shell_prepared else SHELL_DEFINITIONS
+        await self._shell.execute_silently(f"{definitions}\n{ssh.format_login_script(self.node)}")
+        self._is_shell_prepared = True
+
+    def _create_sink(self, execution: _Execution, *, is_error: bool) -> Sink:
+        # A chunk may end in the middle of a character.
+        decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
+
+        async def write(data: bytes) -> None:
+            if execution.abort is not None:
+                return
+            execution.write(decoder.decode(data), is_error=is_error)
+            if not self._front_end.is_interactive and execution.output_length > MAX_SCRIPT_OUTPUT:
+                self._abort(_build_limit_error(f"printed over {MAX_SCRIPT_OUTPUT:,} characters"))
+
+        return write
+
+    async def _call_reader(self, reader: LineReader, line: str, call: ShellCall) -> int:
+        async def run_line(invocation: Invocation) -> int:
+            try:
+                return await reader.run_line(invocation, line)
+            except ContainerGone:
+                self._reader = None
+                raise
+
+        return await self._run_program("sh", run_line, call)
+
+    async def _call_program(self, name: str, call: ShellCall) -> int:
+        return await self._run_program(name, PROGRAMS[name], call)
+
+    async def _run_program(self, name: str, program: Program, call: ShellCall) -> int:
+        """Run a program, and turn its exceptions into a message and an exit status."""
+        self._check_script_limits()
+        execution, speed = self._execution, self._playground.session.speed
+        if execution is None or execution.abort is not None:
+            return INTERRUPTED
+        invocation = self._build_invocation(call, execution)
+        self._program_tasks.add(asyncio.current_task())
+        try:
+            return await program(invocation)
+        except BrokenPipeError:  # The reader, such as `head`, has all that it needs.
+            return 0
+        except Exception as error:
+            failure = _convert_to_command_error(name, error)
+            await invocation.print_error(failure.message)
+            return failure.status
+        finally:
+            self._program_tasks.discard(asyncio.current_task())
+            if name == "sim" and self._playground.session.speed != speed:
+                execution.adapt_to_speed(self._playground.session)  # as in `sim speed 0; sleep 5`
+
+    def _check_script_limits(self) -> None:
+        """Stop a script's command that appears to be an endless loop."""
+        execution = self._execution
+        if execution is None or self._front_end.is_interactive:
+            return
+        execution.program_calls += 1
+        if execution.program_calls > MAX_SCRIPT_PROGRAM_CALLS:
+            self._abort(_build_limit_error(f"started over {MAX_SCRIPT_PROGRAM_CALLS:,} programs"))
+        elif self._playground.session.now - execution.started > MAX_SLEEP:
+            self._abort(_build_limit_error(f"took over {format_duration(MAX_SLEEP)}"))
+
+    def _build_invocation(self, call: ShellCall, execution: _Execution) -> Invocation:
+        def encode_to(sink: Sink) -> Callable[[str], Awaitable[None]]:
+            return lambda text: sink(text.encode(errors="replace"))
+
+        def redirect_prompt(reader: LineReader) -> None:
+            self._reader = reader
+
+        environment = dict(call.environment)
+        node = environment.pop(ssh.NODE_VARIABLE, "")
+        return Invocation(
+            playground=self._playground,
+            front_end=self._front_end,
+            node=node if node in self._playground.nodes else self.node,
+            arguments=call.arguments,
+            environment=environment,
+            directory=call.directory,
+            read_input=call.read_input,
+            write=encode_to(call.write),
+            write_error=encode_to(call.write_error),
+            redirect_prompt=redirect_prompt,
+            drives_clock_until=execution.drives_clock_until,
+        )
+
+
+def _make_encodable(text: str) -> str:
+    """Replace lone surrogates, which the shell can't accept."""
+    return text.encode(errors="replace").decode()
+
+
+def _build_limit_error(excess: str) -> CommandError:
+    return CommandError(f"bash: the command was stopped at a limit: it {excess}. Is it endless?")
+
+
+def _convert_to_command_error(program: str, error: Exception) -> CommandError:
+    """Return the message and status for an exception, and log the exception if it is a bug."""
+    match error:
+        case CommandError():
+            return error
+        case ScenarioErrors(problems=problems):
+            texts = (text for problem in problems for text in (problem.message, problem.hint))
+            return CommandError(f"{program}: {'; '.join(filter(None, texts))}")
+        case SimswarmError() | ApiError():
+            return CommandError(f"{program}: {error.message}")
+    asyncio.get_running_loop().call_exception_handler(
+        {"message": f"{BUG_PREFIX}: {program}", "exception": error}
+    )
+    return CommandError(f"{BUG_PREFIX}: {error!r}", FAILURE)

@@ -1,0 +1,190 @@
+"""Run the playground in a terminal: from a script on stdin, or at a keyboard."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple, TextIO
+
+from anyio.from_thread import BlockingPortal, start_blocking_portal
+
+from simswarm.files.userfiles import write_file
+from simswarm.play.command_lines import is_blank, split_commands
+from simswarm.play.completion import complete
+from simswarm.play.lessons import Lesson, LessonProgress, format_progress, start_lesson
+from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
+from simswarm.play.program import NOT_FOUND, CommandError
+from simswarm.play.prompt import Prompt
+from simswarm.serve.endpoints.simulation_control import list_violations
+from simswarm.swarm.base.errors import describe_os_error
+from simswarm.swarm.base.printable import printable
+
+_CLEAR_SCREEN = "\x1b[H\x1b[2J"
+
+
+class TerminalOutcome(NamedTuple):
+    """The problems of a terminal session, which determine its exit code."""
+
+    has_violation: bool
+    """True if an invariant was violated, even in a part of the session that was rewound."""
+    has_unknown_command: bool
+
+
+class Terminal:
+    """A front end that prints commands' output on one stream, and notices on another."""
+
+    def __init__(
+        self, playground: Playground, output: TextIO, notices: TextIO, *, is_interactive: bool
+    ) -> None:
+        self._playground, self._output, self._notices = playground, output, notices
+        self.is_interactive = is_interactive
+        self.prompt = Prompt(playground, self)
+        self._is_line_open = False
+        self._lesson: LessonProgress | None = None
+        self._violations: set[str] = set()
+        self._has_unknown_command = False
+
+    def write(self, text: str, *, is_error: bool) -> None:
+        """Print part of a command's output. Errors use the same stream, to keep their order."""
+        self._output.write(text)
+        self._output.flush()
+        self._is_line_open = not text.endswith("\n")
+
+    def clear(self) -> None:
+        """Clear the screen, unless a script is running."""
+        if self.is_interactive:
+            self._output.write(_CLEAR_SCREEN)
+
+    def notify(self, text: str) -> None:
+        """Print a notice."""
+        print(printable(text), file=self._notices, flush=True)
+
+    def save_file(self, name: str, text: str) -> None:
+        """Create a file in the real current directory, unless it exists."""
+        if os.path.lexists(name):
+            raise CommandError(f"sim: {name} already exists; choose another name")
+        try:
+            write_file(Path(name), text, private=True)
+        except OSError as error:
+            raise CommandError(f"sim: {describe_os_error(error)}") from None
+
+    def open_editor(self, path: str) -> None:
+        """Refuse to edit a file, and explain the alternative."""
+        raise CommandError(
+            "the editor is only available in the browser; here, write the file with "
+            f"`cat > {path} <<'EOF'`, or change it with `sed -i`"
+        )
+
+    @property
+    def outcome(self) -> TerminalOutcome:
+        """The problems so far."""
+        return TerminalOutcome(bool(self._violations), self._has_unknown_command)
+
+    async def begin(self, lesson: Lesson | None) -> None:
+        """Start the lesson, if there is one, and report problems of the initial scenario."""
+        if self._playground.differs_from_recording:
+            self.notify(DIFFERENT_RUN_WARNING)
+        if lesson is not None:
+            self._lesson = await start_lesson(self._playground, lesson)
+            self.notify(format_progress(self._lesson))
+            self.prompt.close()  # The lesson has replaced the machines.
+            self.prompt = Prompt(self._playground, self)
+        self._report_violations()
+
+    async def run_command(self, command: str) -> None:
+        """Run a command, and print its exit status unless it is 0."""
+        status = await self.prompt.execute(command)
+        if self._is_line_open:
+            self.write("\n", is_error=False)
+        if status:
+            self.write(f"[exit {status}]\n", is_error=False)
+        # At a keyboard, the user has already seen and corrected the typo.
+        self._has_unknown_command |= status == NOT_FOUND and not self.is_interactive
+        self._report_violations()
+        if self._lesson is not None:
+            done = self._lesson.done
+            self._lesson.update()
+            if text := format_progress(self._lesson, since=done):
+                self.notify(text)
+
+    def _report_violations(self) -> None:
+        for violation in list_violations(self._playground.session):
+            if violation not in self._violations:
+                self._violations.add(violation)
+                self.notify(f"invariant violated: {violation}")
+
+
+async def run_script(terminal: Terminal, lines: Iterable[str]) -> None:
+    """Run every command of a script, and print each command's first line before its output."""
+    for command in split_commands(lines, terminal.prompt):
+        first_line = command.partition("\n")[0]
+        terminal.write(f"{terminal.prompt.node}$ {first_line}\n", is_error=False)
+        await terminal.run_command(command)
+
+
+def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | None) -> None:
+    """Enter the playground, and run typed commands until Ctrl-D or `exit`.
+
+    Line editing and Ctrl-C need the main thread, so the simulation runs in another thread, where
+    its clock keeps running while the user types.
+    """
+    with start_blocking_portal() as portal, portal.wrap_async_context_manager(playground):
+        portal.call(terminal.begin, lesson)
+        _enable_line_editing(
+            lambda text: portal.call(_complete_word, text, playground, terminal.prompt.directory)
+        )
+        while not terminal.prompt.has_logged_out:
+            try:
+                command = next(split_commands(_read_typed_lines(terminal), terminal.prompt), None)
+            except KeyboardInterrupt:
+                terminal.write("^C\n", is_error=False)
+                portal.call(terminal.prompt.interrupt)
+                continue
+            except EOFError:
+                terminal.write("\n", is_error=False)
+                return
+            if command is not None:
+                _run_interruptibly(portal, terminal, command)
+
+
+def _read_typed_lines(terminal: Terminal) -> Iterator[str]:
+    """Yield the lines of one command, with a continuation prompt after the first line."""
+    line = input(terminal.prompt.label)
+    if not is_blank(line):
+        yield line
+        while True:
+            yield input("> ")
+
+
+def _run_interruptibly(portal: BlockingPortal, terminal: Terminal, command: str) -> None:
+    running = portal.start_task_soon(terminal.run_command, command)
+    while True:
+        try:
+            return running.result()
+        except KeyboardInterrupt:
+            terminal.write("\n", is_error=False)
+            portal.call(terminal.prompt.interrupt)
+
+
+def _complete_word(text: str, playground: Playground, directory: str) -> list[str]:
+    """Return the completions of the last space-separated word, as readline expects them."""
+    completion = complete(text, playground, directory)
+    prefix = text[text.rfind(" ") + 1 : completion.start]
+    return [prefix + candidate for candidate in completion.candidates]
+
+
+def _enable_line_editing(complete_word: Callable[[str], list[str]]) -> None:
+    """Add history and Tab completion to `input`, if Python has the readline module."""
+    with suppress(ImportError):
+        import readline
+
+        def get_candidate(word: str, index: int) -> str | None:
+            candidates = complete_word(readline.get_line_buffer()[: readline.get_endidx()])
+            return candidates[index] if index < len(candidates) else None
+
+        readline.set_completer_delims(" ")
+        readline.set_completer(get_candidate)
+        is_libedit = "libedit" in (readline.__doc__ or "")  # as on macOS
+        readline.parse_and_bind("bind ^I rl_complete" if is_libedit else "tab: complete")

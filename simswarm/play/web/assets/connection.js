@@ -1,0 +1,100 @@
+// Talks to the server (app.py; the messages are in messages.py), and has the page's dialogs.
+// These scripts run after the viewer's page.js, and use its helpers such as `html`.
+// Text from the server only ever becomes a text node or an attribute's value.
+
+const POLL_MS = 250;
+const HURRIED_POLL_MS = 40; // just after an action, whose result is expected soon
+const HURRY_MS = 500;
+const RETRY_MS = 1000;
+const UNAUTHORIZED = 401;
+
+const byId = (id) => document.getElementById(id);
+
+/** Set an element's text, without disturbing a selection or a screen reader if it is unchanged. */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+class RequestError extends Error {
+  /** `status` is null if the server could not be reached. */
+  constructor(message, status) {
+    super(message);
+    this.status = status;
+  }
+}
+
+class Connection {
+  /** `onUpdate(update)` receives each poll's result, and `onFailure(error)` each failure to poll. */
+  constructor(token, { onUpdate, onFailure }) {
+    Object.assign(this, { token, onUpdate, onFailure, known: {}, hurryUntil: 0, lastAction: Promise.resolve() });
+  }
+
+  async request(path, body = {}) {
+    let response, result;
+    try {
+      const headers = { "Content-Type": "application/json", "X-Simswarm-Token": this.token };
+      response = await fetch(`/api/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+      result = await response.json();
+    } catch {
+      throw new RequestError("the server doesn't respond", null);
+    }
+    if (!response.ok) throw new RequestError(result.message, response.status);
+    return result;
+  }
+
+  /** Send a request after all earlier actions, so that lines and files arrive in order. */
+  act(path, body) {
+    const action = this.lastAction.then(() => this.request(path, body));
+    this.lastAction = action.catch(() => {}).then(() => this.hurry());
+    return action;
+  }
+
+  hurry() {
+    this.hurryUntil = performance.now() + HURRY_MS;
+    this.wake?.();
+  }
+
+  async pollForever() {
+    for (;;) {
+      const delay = await this.poll();
+      await new Promise((resolve) => {
+        this.wake = resolve;
+        setTimeout(resolve, delay);
+      });
+    }
+  }
+
+  /** Poll once, and return the time until the next poll. */
+  async poll() {
+    try {
+      const update = await this.request("poll", this.known);
+      this.known = { cursor: update.cursor, run_version: update.run_version };
+      this.onUpdate(update);
+      return performance.now() < this.hurryUntil ? HURRIED_POLL_MS : POLL_MS;
+    } catch (error) {
+      if (error instanceof RequestError) this.onFailure(error);
+      else reportError(error); // a failure to draw must not stop the prompts
+      return RETRY_MS;
+    }
+  }
+}
+
+/** Ask before an action that discards something. Resolve to true if the user agrees. */
+function askToConfirm(title, text, action) {
+  const dialog = byId("confirmation");
+  const [cancel, accept] = dialog.querySelectorAll("button");
+  setText(dialog.querySelector("h2"), title);
+  setText(dialog.querySelector("p"), text);
+  setText(accept, action);
+  cancel.onclick = () => dialog.close();
+  accept.onclick = () => dialog.close("accepted");
+  dialog.returnValue = "";
+  dialog.showModal();
+  return new Promise((resolve) => (dialog.onclose = () => resolve(dialog.returnValue === "accepted")));
+}
+
+function download(name, text) {
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  html("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,111 @@
+// The panel beside the prompts: a suggestion for the next command and the lessons, or one lesson.
+
+const FIRST_SERVICE = "docker service create --name web --replicas 3 --publish 8080:80 nginx";
+
+/** Return a paragraph in which the text between backticks is code. */
+function prose(text, kind = "") {
+  return html("p", kind, text.split("`").map((part, n) => (n % 2 ? html("code", {}, part) : part)));
+}
+
+/** Return what a newcomer should do next, as a text and optionally a command with its node. */
+function suggestNextStep({ nodes, hasServices, hasFaults, joinCommand }) {
+  const running = nodes.filter((node) => !node.outage);
+  const manager = running.find((node) => node.role === "leader") ?? running.find((node) => node.role);
+  const outsider = running.find((node) => !isMember(node));
+  if (outsider && !nodes.some(isMember)) {
+    const text = "No machine is in a swarm yet. Click this command, then press Enter.";
+    return { text, node: outsider.name, command: "docker swarm init" };
+  }
+  if (!manager) return { text: "No manager is running. Restart one, or drag the slider back and continue from there." };
+  if (outsider && !hasServices) {
+    if (!joinCommand) return { text: "Print the command that adds a worker.", node: manager.name, command: "docker swarm join-token worker" };
+    return { text: `Add ${outsider.name} to the swarm with the command that the manager has printed.`, node: outsider.name, command: joinCommand };
+  }
+  if (!hasServices) return { text: "Run a service with three replicas.", node: manager.name, command: FIRST_SERVICE };
+  if (!hasFaults) return { text: "Now break something: click Crash on a node, and watch where its tasks go." };
+  return { text: "Click a task to follow its path, or drag the slider to look back. `help` lists all commands." };
+}
+
+class Guide {
+  constructor(connection, workbench) {
+    Object.assign(this, { connection, workbench, catalogue: [], failure: null });
+    this.heading = html("div", "guide-heading");
+    this.body = html("div", { class: "guide-body", tabindex: 0, role: "group", "aria-label": "steps" });
+    byId("guide").append(this.heading, this.body);
+  }
+
+  /** Show a `LessonState`, or the suggestion and the catalogue if `lesson` is null. */
+  update(lesson, suggestion) {
+    const content = JSON.stringify([lesson ?? suggestion, this.failure]);
+    if (content === this.drawn) return;
+    this.drawn = content;
+    if (lesson) this.drawLesson(lesson);
+    else this.drawCatalogue(suggestion);
+  }
+
+  drawCatalogue({ text, node, command }) {
+    updateChildren(this.heading, html("h2", {}, "Getting started"));
+    updateChildren(this.body,
+      this.failure && html("p", { class: "alarm", role: "alert" }, this.failure),
+      html("div", "suggestion", prose(text), command && this.commandButton(node, command)),
+      this.catalogue.length > 0 && html("h2", {}, "Lessons"),
+      html("ol", "catalogue", this.catalogue.map(({ title, question }, position) => html("li", {},
+        html("button", { title: question, onclick: () => this.start(position) }, html("span", "number", `${position + 1}`), title)))));
+    this.body.scrollTop = 0;
+  }
+
+  drawLesson({ position, steps, done, conclusion }) {
+    const { title, question } = this.catalogue[position];
+    const next = this.catalogue[position + 1];
+    updateChildren(this.heading, html("h2", {}, title),
+      html("button", { class: "link", onclick: () => this.choose(null) }, "All lessons"),
+      html("progress", { max: steps.length, value: done, "aria-label": "done steps" }),
+      html("span", { class: "muted", role: "status" }, `${done} of ${steps.length} done`));
+    updateChildren(this.body, prose(question, "lesson-question"),
+      html("ol", "lesson-steps", steps.map((step, n) => this.step(step, n, done))),
+      done === steps.length && html("div", "conclusion", html("h3", {}, "Lesson complete"), prose(conclusion),
+        next && html("button", { class: "button", onclick: () => this.start(position + 1) }, `Next: ${next.title}`)));
+    this.scrollToProgress(done);
+  }
+
+  step({ text, node, command, explanation }, number, done) {
+    const state = number < done ? "done" : number === done ? "current" : "later";
+    const mark = state === "done" ? html("span", { class: "number", role: "img", "aria-label": "done" }, "✓") : html("span", "number", `${number + 1}`);
+    return html("li", { class: state, "aria-current": state === "current" && "step" }, mark,
+      html("div", {}, prose(text), state !== "later" && this.commandButton(node, command), explanation && prose(explanation, "explanation")));
+  }
+
+  /** Scroll to the newest explanation, or further if the current step would not be visible. */
+  scrollToProgress(done) {
+    const current = this.body.querySelector(".current, .conclusion");
+    const explanation = this.body.querySelectorAll(".done")[done - 1]?.querySelector(".explanation");
+    const margin = 8;
+    const first = done ? (explanation ?? current).offsetTop - margin : 0;
+    const showingEnd = current.offsetTop + current.offsetHeight + margin - this.body.clientHeight;
+    this.body.scrollTop = Math.min(Math.max(first, showingEnd), current.offsetTop - margin);
+  }
+
+  commandButton(node, command) {
+    const title = `Insert this command into the prompt of ${node}`;
+    // A line must not break after the dashes of a flag, and a whole join token would fill the panel.
+    const words = command.replace(/(SWMTKN-1-\w{4})[\w-]+/, "$1…").split(/(\s+)/)
+      .map((word, n) => (n % 2 ? word : html("span", "word", word)));
+    return html("button", { class: "try", title, onclick: () => this.workbench.insert(node, command) },
+      html("span", "prompt-label", `${node}$ `), words);
+  }
+
+  async start(position) {
+    const warning = "A lesson restarts the session: the swarm and its story are discarded, and the lesson may replace files. " +
+      "To keep the session, cancel and save it first.";
+    if (await askToConfirm(this.catalogue[position].title, warning, "Start lesson")) await this.choose(position);
+  }
+
+  async choose(position) {
+    this.failure = null;
+    try {
+      await this.connection.act("lesson", { position });
+    } catch (error) {
+      this.failure = `Can't start the lesson: ${error.message}`;
+    }
+  }
+}

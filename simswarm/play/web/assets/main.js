@@ -1,0 +1,123 @@
+// Connects the toolbar, the cluster, the prompts and the guide to the server.
+
+const SPEEDS = [1, 10, 100];
+const SAVED_NAME = "session.yaml";
+
+/** The handle between the cluster and the prompts, which divides the height of the page. */
+class Divider {
+  constructor(element, container) {
+    Object.assign(this, { element, container });
+    element.onpointerdown = (event) => element.setPointerCapture(event.pointerId);
+    element.onpointermove = ({ pointerId, clientY }) => {
+      const { bottom, height } = container.getBoundingClientRect();
+      if (element.hasPointerCapture(pointerId)) this.resize((100 * (bottom - clientY)) / height);
+    };
+    element.onkeydown = ({ key }) => this.resize(this.percent + ({ ArrowUp: 5, ArrowDown: -5 }[key] ?? 0));
+  }
+
+  resize(percent) {
+    this.percent = clamp(Math.round(percent), Number(this.element.ariaValueMin), Number(this.element.ariaValueMax));
+    this.element.setAttribute("aria-valuenow", this.percent);
+    this.container.style.setProperty("--workbench", `${this.percent}%`);
+  }
+}
+
+class PlaygroundPage {
+  constructor(token) {
+    this.connection = new Connection(token, {
+      onUpdate: (update) => this.update(update),
+      onFailure: (error) => this.showFailure(error),
+    });
+    this.workbench = new Workbench(this.connection, () => this.cluster.lookAt(null)); // commands act on the present
+    this.guide = new Guide(this.connection, this.workbench);
+    const run = (command) => this.workbench.run(command);
+    this.cluster = new ClusterPanel({ run, onSeek: () => this.drawToolbar() });
+    this.divider = new Divider(byId("divider"), byId("playground"));
+    this.runningSpeed = SPEEDS[0]; // the speed at which a paused clock resumes
+    setChildren(byId("speeds"), SPEEDS.map((speed) =>
+      html("button", { class: "button", onclick: () => run(`sim speed ${speed}`) }, `${speed}×`)));
+    byId("pause").onclick = () => run(`sim speed ${this.state.speed ? 0 : this.runningSpeed}`);
+    byId("save").onclick = () => run(`sim save ${SAVED_NAME}`);
+    byId("rewind").onclick = () => run(`sim rewind --to ${this.cluster.past / 1000}s`);
+    byId("live").onclick = () => this.cluster.lookAt(null);
+    this.setConnected(false);
+  }
+
+  /** Show an `Update` from the server. */
+  update(update) {
+    const previous = this.state;
+    this.state = update;
+    this.runningSpeed = update.speed || this.runningSpeed;
+    this.guide.catalogue = update.catalogue ?? this.guide.catalogue;
+    byId("playground").hidden = false;
+    this.setConnected(true);
+    if (update.generation !== previous?.generation) {
+      this.cluster.past = null;
+      this.workbench.forgetJoinCommands(); // their swarm may no longer exist
+    }
+    this.workbench.update(update.consoles);
+    for (const effect of update.effects) {
+      if (effect.type === "download") download(effect.name, effect.text);
+      else this.workbench.edit(effect.path);
+    }
+    this.cluster.update(update);
+    this.drawGuide();
+    this.drawToolbar();
+    this.showBanner("violations", update.violations.length > 0 &&
+      `An invariant has been violated: ${update.violations.join("; ")}. Save the session to reproduce it.`);
+    if (previous) return;
+    this.divider.resize(update.consoles.length > MAX_COLUMNS ? 38 : 44); // two rows of cards need more room
+    this.workbench.restore();
+  }
+
+  drawGuide() {
+    const { nodes, run, past } = this.cluster;
+    // The suggestion is about the present, but `nodes` are those of the displayed time.
+    if (past === null) {
+      const [hasServices, hasFaults] = [run.services.length > 0, run.faults.length > 0];
+      this.suggestion = suggestNextStep({ nodes, hasServices, hasFaults, joinCommand: this.workbench.findJoinCommand() });
+    }
+    this.guide.update(this.state.lesson, this.suggestion);
+  }
+
+  drawToolbar() {
+    const { now, speed, replayed } = this.state;
+    const { past, summary } = this.cluster;
+    setText(byId("clock"), seconds(past ?? now));
+    setText(byId("summary"), summary);
+    byId("summary").title = summary;
+    setText(byId("pause"), speed ? "Pause" : "Resume");
+    byId("pause").classList.toggle("primary", !speed);
+    SPEEDS.forEach((factor, n) => byId("speeds").children[n].setAttribute("aria-pressed", factor === speed));
+    document.body.classList.toggle("looking-back", past !== null);
+    byId("past").hidden = past === null || replayed !== null;
+    setText(byId("past-text"), `${seconds(now - past)} ago`);
+    byId("replay").hidden = replayed === null;
+    byId("replay").control.value = replayed ?? 0;
+  }
+
+  showFailure({ status, message }) {
+    const texts = new Map([
+      [null, "The server doesn't respond. If simswarm play has ended, start it again and open the URL that it prints."],
+      [UNAUTHORIZED, "The access token is missing or wrong. Open the whole URL that simswarm play printed, including the part after #."],
+    ]);
+    this.setConnected(false);
+    this.showBanner("connection", texts.get(status) ?? `The server has refused this page: ${message}.`);
+  }
+
+  /** Enable or disable the controls. The output and the editor stay usable, for copying. */
+  setConnected(isConnected) {
+    document.body.classList.toggle("disconnected", !isConnected);
+    for (const id of ["pace", "past", "save", "cluster", "guide"]) byId(id).inert = !isConnected;
+    if (isConnected) this.showBanner("connection", false);
+  }
+
+  showBanner(id, text) {
+    byId(id).hidden = !text;
+    setText(byId(id), text || "");
+  }
+}
+
+// Opening the URL of a restarted server changes only the fragment, which doesn't load the page.
+addEventListener("hashchange", () => location.reload());
+new PlaygroundPage(location.hash.slice(1)).connection.pollForever();

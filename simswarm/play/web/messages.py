@@ -1,0 +1,153 @@
+"""Define the JSON messages between the page and its server. Times are simulated milliseconds."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, TypeAlias
+
+from msgspec import Meta, Raw, Struct
+
+from simswarm.play.election_timers import ElectionTimer
+
+MAX_INPUT_LENGTH = 100_000
+"""The most characters that may wait in a prompt, such as a pasted here-document."""
+
+Input: TypeAlias = Annotated[str, Meta(max_length=MAX_INPUT_LENGTH)]
+Name: TypeAlias = Annotated[str, Meta(min_length=1, max_length=1000)]
+EntryKind: TypeAlias = Literal["input", "output", "error", "status", "notice", "clear"]
+
+
+class PollRequest(Struct, frozen=True):
+    """A request for what has changed. Both fields are from the previous `Update`, if any."""
+
+    cursor: int | None = None
+    run_version: int | None = None
+
+
+class ConsoleRequest(Struct, frozen=True):
+    """A request to one of the prompt tabs, which are named after the nodes."""
+
+    console: Name
+    text: Input = ""
+
+
+class FileRequest(Struct, frozen=True):
+    """A request to read or write an in-memory file. The path may be relative to the home."""
+
+    path: Name
+    content: bytes = b""
+    base_hash: str | None = None
+    """The `FileContent.hash` that the file must still have. None overwrites any content."""
+
+
+class LessonRequest(Struct, frozen=True):
+    """A request to start the lesson at a position in the catalogue, or to leave the lesson."""
+
+    position: Annotated[int, Meta(ge=0)] | None
+
+
+class Entry(Struct, frozen=True, omit_defaults=True):
+    """A part of a transcript. An entry of the kind `clear` discards all earlier entries."""
+
+    number: int
+    kind: EntryKind
+    text: str
+    label: str = ""
+    """The prompt string in front of an input line."""
+
+
+class Download(Struct, frozen=True, tag="download"):
+    """An instruction to the page to download a file."""
+
+    number: int
+    name: str
+    text: str
+
+
+class OpenEditor(Struct, frozen=True, tag="edit"):
+    """An instruction to the page to open a file in its editor."""
+
+    number: int
+    path: str
+
+
+Effect: TypeAlias = Download | OpenEditor
+
+
+class ConsoleState(Struct, frozen=True):
+    """The state of a prompt tab, and its new entries."""
+
+    name: str
+    node: str
+    """The node on which commands run; `ssh` changes it."""
+    label: str
+    is_busy: bool
+    queued: list[str]
+    """The first few of the lines that wait for the running command."""
+    entries: list[Entry]
+    history: list[str] | None
+    """The earlier inputs. Only the first update has them."""
+
+
+class StepState(Struct, frozen=True):
+    """A step of the current lesson. The explanation is withheld until the step is done."""
+
+    text: str
+    node: str
+    command: str
+    explanation: str | None
+
+
+class LessonSummary(Struct, frozen=True):
+    """A lesson in the catalogue."""
+
+    title: str
+    question: str
+
+
+class LessonState(Struct, frozen=True):
+    """The current lesson, with its position in the catalogue and its number of done steps."""
+
+    position: int
+    steps: list[StepState]
+    done: int
+    conclusion: str
+
+
+class Update(Struct, frozen=True):
+    """The response to a `PollRequest`."""
+
+    cursor: int
+    """The number of the newest entry or effect."""
+    now: int
+    speed: float
+    generation: int
+    """The number of rewinds and restarts so far."""
+    replayed: float | None
+    """The completed share of a running rewind or restart, from 0 to 1."""
+    violations: list[str]
+    timers: list[ElectionTimer]
+    run_version: int
+    run: Raw
+    """The data of the viewer's `RunView`, or `null` if the page already has this version."""
+    consoles: list[ConsoleState]
+    effects: list[Effect]
+    lesson: LessonState | None
+    catalogue: list[LessonSummary] | None
+    """The available lessons. Only the first update has them."""
+
+
+class CompletedInput(Struct, frozen=True):
+    """The text left of the cursor after Tab, and the possible last words."""
+
+    text: str
+    candidates: tuple[str, ...]
+
+
+class FileContent(Struct, frozen=True):
+    """An in-memory file for the editor."""
+
+    path: str
+    """The absolute path."""
+    text: str
+    hash: str
+    """The hash of the content; empty if the file doesn't exist."""

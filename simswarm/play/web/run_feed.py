@@ -1,0 +1,55 @@
+"""Keep the viewer's data up to date with a running session, at a limited cost."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable
+
+from simswarm.report.viewer import RunDataBuilder
+from simswarm.serve.session import Session
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+
+MAX_TIME_SHARE = 0.2
+"""The largest share of real time that is spent on building the data."""
+CREDIT_SECONDS = 1.0
+"""The real time for which an unused share is kept, so that a click need not wait for a build."""
+IDLE_PERIOD: Duration = SECOND
+"""The interval between builds without new records; a few story lines appear by time alone."""
+
+
+class RunFeed:
+    """The data of the viewer's `RunView` as JSON, with a version that changes when it does."""
+
+    def __init__(self, read_clock: Callable[[], float] = time.monotonic) -> None:
+        """Create an empty feed. `read_clock` returns the real time in seconds."""
+        self.version = 0
+        self.json = b"null"
+        self._read_clock = read_clock
+        self._source: tuple[Session, RunDataBuilder] | None = None
+        self._built_until: Instant = 0
+        self._next_build = 0.0
+
+    def refresh(self, session: Session) -> None:
+        """Rebuild the data if it is out of date, unless the builds have used up their share."""
+        if self._source is None or self._source[0] is not session:
+            # Reading a whole trace after a rewind is slow, but must not delay the next builds.
+            self._source = session, RunDataBuilder(session.runner.scenario)
+            self._build(*self._source)
+            return
+        builder, start = self._source[1], self._read_clock()
+        has_grown = len(session.world.trace) > builder.record_count
+        is_outdated = has_grown or session.now >= self._built_until + IDLE_PERIOD
+        if is_outdated and start >= self._next_build:
+            self._build(session, builder)
+            cost = self._read_clock() - start
+            self._next_build = max(self._next_build, start - CREDIT_SECONDS) + cost / MAX_TIME_SHARE
+
+    def _build(self, session: Session, builder: RunDataBuilder) -> None:
+        builder.add(session.world.trace[builder.record_count :])
+        self._built_until = session.now
+        # The page sets `end` from the clock, so that the passing of time alone is not a change.
+        run = builder.build(session.now) | {"end": None}
+        encoded = json.dumps(run, separators=(",", ":")).encode()
+        if encoded != self.json:
+            self.version, self.json = self.version + 1, encoded

@@ -1,0 +1,109 @@
+"""Hold the state of the page that outlasts a reload: its prompt tabs and its lesson."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from msgspec import Raw
+
+from simswarm.docker.api.errors import ApiError
+from simswarm.play.election_timers import read_election_timers
+from simswarm.play.lessons import Lesson, LessonProgress, start_lesson
+from simswarm.play.playground import Playground
+from simswarm.play.web.console import Console
+from simswarm.play.web.messages import LessonState, LessonSummary, PollRequest, StepState, Update
+from simswarm.play.web.run_feed import RunFeed
+from simswarm.play.web.transcript import Outbox
+from simswarm.report.viewer.tracks import natural_sort_key, to_milliseconds
+from simswarm.serve.endpoints.simulation_control import list_violations
+
+_SHOWN_VIOLATIONS = 3
+
+
+class Workspace:
+    """A playground with a console for each node. All browser tabs share one workspace."""
+
+    def __init__(self, playground: Playground, lessons: Sequence[Lesson]) -> None:
+        self.playground = playground
+        self.lessons = lessons
+        self._outbox = Outbox()
+        self._feed = RunFeed()
+        self._consoles: dict[str, Console] = {}
+        self._progress: LessonProgress | None = None
+        self._starting_lesson = asyncio.Lock()
+
+    async def aclose(self) -> None:
+        """Stop all commands, and wait until they have ended."""
+        tasks = [task for console in self._consoles.values() for task in console.close()]
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    def find_console(self, name: str) -> Console:
+        """Return the console of a node, or raise `ApiError`."""
+        self._match_consoles_to_nodes()
+        if name not in self._consoles:
+            raise ApiError(404, f"there is no node {name!r}; nodes: {', '.join(self._consoles)}")
+        return self._consoles[name]
+
+    def _match_consoles_to_nodes(self) -> None:
+        """Add and remove consoles; events add nodes, and a rewind or a lesson may remove them."""
+        nodes = sorted(self.playground.nodes, key=natural_sort_key)
+        for name in self._consoles.keys() - nodes:
+            self._consoles[name].close()
+        self._consoles = {
+            name: self._consoles.get(name) or Console(self.playground, name, self._outbox)
+            for name in nodes
+        }
+
+    async def start_lesson(self, lesson: Lesson) -> None:
+        """Restart the session for a lesson, with new prompts and the clock at real time."""
+        async with self._starting_lesson:
+            self.leave_lesson()
+            self._discard_consoles()  # Their commands would interfere with the lesson's setup.
+            self._progress = await start_lesson(self.playground, lesson)
+            self.playground.session.set_speed(1)
+
+    def leave_lesson(self) -> None:
+        """Stop following the lesson. The session continues."""
+        self._progress = None
+
+    def _discard_consoles(self) -> None:
+        for console in self._consoles.values():
+            console.close()
+        self._consoles = {}
+
+    def poll(self, request: PollRequest) -> Update:
+        """Return the current state, with the entries, effects and run data that the page lacks."""
+        playground, session, cursor = self.playground, self.playground.session, request.cursor
+        self._match_consoles_to_nodes()
+        self._feed.refresh(session)
+        replay = playground.replay_progress
+        catalogue = [LessonSummary(lesson.title, lesson.question) for lesson in self.lessons]
+        # A page that has just been loaded must not repeat earlier downloads.
+        effects = [] if cursor is None else self._outbox.effects
+        return Update(
+            cursor=self._outbox.cursor,
+            now=to_milliseconds(session.now),
+            speed=session.speed,
+            generation=playground.generation,
+            replayed=None if replay is None else replay.now / replay.end,
+            violations=list_violations(session)[:_SHOWN_VIOLATIONS],
+            timers=read_election_timers(session),
+            run_version=self._feed.version,
+            run=Raw(b"null" if request.run_version == self._feed.version else self._feed.json),
+            consoles=[console.read_state(cursor) for console in self._consoles.values()],
+            effects=[effect for effect in effects if effect.number > (cursor or 0)],
+            lesson=self._read_lesson(),
+            catalogue=catalogue if cursor is None else None,
+        )
+
+    def _read_lesson(self) -> LessonState | None:
+        if self._progress is None:
+            return None
+        self._progress.update()
+        lesson, done = self._progress.lesson, self._progress.done
+        steps = [
+            StepState(step.text, step.node, step.command, step.explanation if n < done else None)
+            for n, step in enumerate(lesson.steps)
+        ]
+        return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion)

@@ -1,0 +1,192 @@
+"""The state of the swarm around a task, which explains why a component acted or has to wait."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from itertools import pairwise
+
+from simswarm.report.task_path.path import Step, TaskPath
+from simswarm.swarm.base.time import MICROSECOND, SECOND
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.image_names import shorten_digest
+
+_HOST_FLAG = re.compile(r"^(--host|-H) \S+ ")
+_SERVICE_WRITE = re.compile(
+    r"\bservice (create|update|scale|rollback)\b|\bstack (deploy|up)\b|\bPOST \S*/services/"
+)
+_MAX_REQUEST_LENGTH = 120
+
+
+@dataclass
+class SpecChange:
+    """A stored version of a service's spec, and the request that caused it."""
+
+    record: TraceRecord
+    calls: list[TraceRecord] = field(default_factory=list)
+    """The calls that may have caused the change. A call is recorded only when it has ended."""
+    is_call_certain: bool = False
+    is_automatic_rollback: bool = False
+    paths: list[TaskPath] = field(default_factory=list)
+    """The tasks that were created from this spec."""
+
+    def build_step(self) -> Step:
+        """Return the first step of a task that was created from this spec."""
+        record = self.record
+        mode, replicas, image = record.get("mode"), record.get("replicas"), record.get("image")
+        count = mode if mode != "replicated" else plural(replicas, "replica")
+        spec = f"service {record.get('service')} ({count}, {shorten_digest(image)})"
+        text = f"stored {spec}"
+        if self.is_automatic_rollback:
+            text = f"no request; an automatic rollback restored {spec}"
+        elif len(self.calls) == 1:
+            call = self.calls[0]
+            request = " ".join(_HOST_FLAG.sub("", call.get("method")).split())
+            if len(request) > _MAX_REQUEST_LENGTH:
+                request = f"{request[: _MAX_REQUEST_LENGTH - 1]}…"
+            forwarded = "" if call.node == record.node else f", forwarded by {call.node},"
+            text = f"accepted `{request}`{forwarded} and {text}"
+        return Step(record.t, "API", "done", record.node, text)
+
+    def is_named_by(self, request: str) -> bool:
+        """Return True if a command line refers to this service, or to its stack."""
+        service, words = self.record.get("service"), re.split(r"[\s=]+", request)
+        if words[:1] == ["stack"]:
+            return any(service.startswith(f"{word}_") for word in words[2:])
+        if self.record.get("action") == "create":
+            return ("--name", service) in pairwise(words)
+        return "create" not in words[:2] and service in words
+
+
+class SwarmContext:
+    """Tracks the services, nodes and leaders of a swarm, record by record."""
+
+    def __init__(self) -> None:
+        self.specs: dict[str, SpecChange] = {}
+        """The current spec of each service."""
+        self._changes: list[SpecChange] = []
+        self._updates: dict[str, str | None] = {}
+        self._node_states: dict[str, str] = {}
+        self._drained: set[str] = set()
+        self._outages: dict[str, str] = {}
+        self._without_session: set[str] = set()
+        self._roles: dict[str, str] = {}
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Update the state with the next record of the trace."""
+        node = record.node
+        match record.kind:
+            case "service.spec" if record.get("action") == "remove":
+                self.specs.pop(record.get("service"), None)
+                self._updates.pop(record.get("service"), None)
+            case "service.spec":
+                self.specs[record.get("service")] = change = SpecChange(record)
+                self._changes.append(change)
+            case "service.update":
+                self._on_update_state(record)
+            case "call" if _SERVICE_WRITE.search(record.get("method")):
+                self._on_call(record)
+            case "node.state":
+                self._node_states[record.get("subject")] = record.get("to")
+            case "node.removed":
+                self._node_states[record.get("subject")] = "removed"
+            case "node.availability" if record.get("to") == "drain":
+                self._drained.add(record.get("subject"))
+            case "node.availability":
+                self._drained.discard(record.get("subject"))
+            case _:
+                self._on_process_record(node, record)
+
+    def _on_process_record(self, node: str, record: TraceRecord) -> None:
+        match record.kind:
+            case "process.crash":
+                self._outages[node] = f"Docker isn't running on {node}"
+                self._without_session.add(node)
+                self._roles[node] = ""
+            case "process.pause":
+                self._outages[node] = f"{node} is paused"
+            case "process.boot" | "process.restart" | "process.resume":
+                self._outages.pop(node, None)
+            case "agent.session" if record.get("to") == "open":
+                self._without_session.discard(node)
+            case "agent.session":
+                self._without_session.add(node)
+            case "raft.role":
+                self._roles[node] = record.get("role")
+            case "node.manager" if record.get("action") == "stop":
+                self._roles[node] = ""
+
+    def _on_update_state(self, record: TraceRecord) -> None:
+        service = record.get("service")
+        self._updates[service] = record.get("to")
+        change = self.specs.get(service)
+        if change is not None and change.record.get("index") == record.get("index"):
+            is_requested = "manually" in record.get("message")
+            change.is_automatic_rollback = (
+                record.get("to") == "rollback_started" and not is_requested
+            )
+
+    def _on_call(self, call: TraceRecord) -> None:
+        """Attribute the spec changes during a call to that call.
+
+        Calls can overlap. A call that names a service caused that service's change. Any other call
+        is only a candidate, and is shown if there is no second candidate.
+        """
+        request = call.get("method")
+        # A stack deploy can fail after it has changed some of its services.
+        if call.get("error") and not request.startswith("stack"):
+            return
+        # The margin covers the rounding of `duration`.
+        start = call.t - round(call.get("duration") * SECOND) - MICROSECOND
+        during = []
+        for change in reversed(self._changes):
+            if change.record.t < start:
+                break
+            if not change.is_call_certain:
+                during.append(change)
+        named = [change for change in during if change.is_named_by(request)]
+        for change in named:
+            change.calls, change.is_call_certain = [], True
+        for change in named or during:
+            change.calls.append(call)
+            for path in change.paths:
+                path.steps[0] = change.build_step()
+
+    def describe_missing_leader(self) -> str | None:
+        """Return a reason if the trace shows that no manager is leading."""
+        leaders = [node for node, role in self._roles.items() if role == "leader"]
+        if self._roles and all(node in self._outages for node in leaders):
+            return "the swarm has no leader"
+        return None
+
+    def describe_outage(self, node: str) -> str | None:
+        """Return the reason why a node can't work on its tasks, if there is one."""
+        return self._outages.get(node)
+
+    def describe_missing_session(self, node: str) -> str | None:
+        """Return a reason if a node's agent isn't connected to the dispatcher."""
+        return f"{node} has no session with a manager" if node in self._without_session else None
+
+    def find_reason_to_stop(self, path: TaskPath) -> str | None:
+        """Return the reason why the orchestrator stops or replaces a task now, if it is known."""
+        spec = self.specs.get(path.service)
+        if spec is None:
+            return "the service was removed"
+        if path.desired == "remove" and spec.record.get("mode") == "replicated":
+            return f"the service was scaled to {plural(spec.record.get('replicas'), 'replica')}"
+        if path.has_ended and path.state != "shutdown":
+            return f"it ended in the state {path.state}"
+        match self._node_states.get(path.node):
+            case "down":
+                return f"its node {path.node} is down"
+            case "removed":
+                return f"its node {path.node} was removed"
+        if path.node in self._drained:
+            return f"its node {path.node} is drained"
+        match self._updates.get(path.service):
+            case "updating":
+                return "the service is being updated"
+            case "rollback_started":
+                return "the service is being rolled back"
+        return None

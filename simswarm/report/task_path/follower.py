@@ -1,0 +1,330 @@
+"""Builds the path of every task from a trace, one record at a time.
+
+Invariants:
+    I1. Every step that is `done` or `failed` comes from a record, and has that record's time.
+    I2. A record's cost doesn't grow with the length of the trace, so a running swarm can be
+        followed.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from simswarm.report.story import describe_crash
+from simswarm.report.task_path.context import SwarmContext
+from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.image_names import shorten_digest
+
+SHORT_ID_LENGTH = 12
+"""The length of a task's id in the output of `docker service ps`."""
+_MIN_ID_PREFIX = 4
+"""A shorter reference is more likely to be a mistyped name than the beginning of an id."""
+_MAX_LISTED_NAMES = 30
+_LEADER_KINDS = ("raft.role", "node.manager", "process.crash", "process.pause", "process.resume")
+_NODE_KINDS = ("process.restart", "agent.session")
+
+_SlotKey = tuple[str, int | str]
+"""A service and a slot, or a global service and a node."""
+
+
+class TaskPaths:
+    """The paths of all tasks in a trace, which may still be growing."""
+
+    def __init__(self, records: Iterable[TraceRecord] = ()) -> None:
+        self.paths: dict[str, TaskPath] = {}
+        """The paths by task id, oldest first."""
+        self._context = SwarmContext()
+        self._newest: dict[_SlotKey, TaskPath] = {}
+        self._last_stopped: dict[_SlotKey, tuple[int, TaskPath]] = {}
+        """The task that was last marked for shutdown in each slot, with the Raft index."""
+        self._addresses: dict[str, Sequence[str]] = {}
+        """The allocated addresses of the tasks that are about to become pending."""
+        self._choices: dict[str, TraceRecord] = {}
+        """The scheduler's choices that aren't committed yet."""
+        self._obstacles: dict[str, tuple[Component, str]] = {}
+        """The recorded reason why a task is waiting, and the component to which it applies."""
+        self._waiting: dict[str, TaskPath] = {}
+        self._containers: dict[str, dict[str, TaskPath]] = defaultdict(dict)
+        """The tasks with a running container, by node."""
+        for record in records:
+            self.on_record(record)
+
+    def find(self, reference: str) -> TaskPath:
+        """Return the path of the newest task that a user's reference matches.
+
+        Args:
+            reference: `SERVICE.SLOT`, `SERVICE.NODE`, a container's name, or a task's id or its
+                beginning.
+
+        Raises:
+            ScenarioError: No task matches.
+        """
+        paths = list(reversed(self.paths.values()))
+        prefix = reference.rpartition(".")[2] if reference.count(".") > 1 else reference
+        matches = (
+            [path for path in paths if path.name == reference]
+            or [path for path in paths if f"{path.service}.{path.node}" == reference]
+            or [
+                path
+                for path in paths
+                if len(prefix) >= _MIN_ID_PREFIX and path.id.startswith(prefix)
+            ]
+        )
+        if matches:
+            return matches[0]
+        names = list(dict.fromkeys(path.name for path in self.paths.values()))
+        known = ", ".join(names[:_MAX_LISTED_NAMES]) or "none"
+        if len(names) > _MAX_LISTED_NAMES:
+            known += f" and {len(names) - _MAX_LISTED_NAMES:,} more"
+        raise ScenarioError(f"there is no task '{reference}'; known tasks: {known}")
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Extend the paths with the next record of the trace."""
+        self._context.on_record(record)
+        kind = record.kind
+        if kind == "task.state" and record.get("task") not in self.paths:
+            self._create_path(record)
+        if kind == "allocator.addresses":
+            self._addresses[record.get("task")] = record.get("addresses")
+        if kind == "process.crash" and record.get("containers") is None:
+            for path in self._containers.pop(record.node, {}).values():
+                text = f"the container is gone: {describe_crash(record)}"
+                path.steps.append(Step(record.t, "executor", "failed", record.node, text))
+        if kind in _LEADER_KINDS or kind in _NODE_KINDS:
+            for path in list(self._waiting.values()):
+                if kind in _LEADER_KINDS or path.node == record.node:
+                    self._update_progress(path, record.t)
+        is_batch = kind in ("dispatcher.sent", "worker.accepted")
+        for task_id in record.get("tasks") if is_batch else (record.get("task", None),):
+            if task_id in self.paths:
+                self._on_task_record(self.paths[task_id], record)
+
+    def _on_task_record(self, path: TaskPath, record: TraceRecord) -> None:
+        match record.kind:
+            case "task.state":
+                self._on_state(path, record)
+            case "task.message" if path.state == "pending" and record.get("error"):
+                self._obstacles[path.id] = "scheduler", record.get("error")
+            case "task.removed":
+                path.is_deleted = True
+                _add_remark(path, record, "orchestrator", "the task reaper deleted the task")
+            case "scheduler.choice":
+                self._choices[path.id] = record
+            case "dispatcher.sent":
+                again = " again" if path.reached > COMPONENTS.index("dispatcher") else ""
+                _advance(path, record, "dispatcher", f"sent the task to {path.node}{again}")
+            case "worker.accepted":
+                _advance(path, record, "worker", "accepted the task and saved it to its database")
+            case "worker.pull":
+                text = f"began to pull the image {shorten_digest(record.get('image'))}"
+                # An update of the task interrupts the wait for the pull, which is then repeated.
+                if all(step.text != text for step in path.steps):
+                    _advance(path, record, "executor", text)
+                self._obstacles[path.id] = "executor", "the image is being pulled"
+            case "task.awaits" if record.get("volumes"):
+                self._obstacles[path.id] = "executor", f"waits for volume {record.get('volumes')}"
+            case "task.awaits":
+                self._obstacles.pop(path.id, None)
+            case "engine.container":
+                self._on_container(path, record)
+            case "engine.health":
+                self._obstacles.pop(path.id, None)
+                is_healthy = record.get("healthy")
+                text = f"the container became {'healthy' if is_healthy else 'unhealthy'}"
+                _advance(path, record, "executor", text, has_failed=not is_healthy)
+            case _:
+                return
+        self._update_progress(path, record.t)
+
+    def _create_path(self, record: TraceRecord) -> None:
+        path = TaskPath(
+            id=record.get("task"),
+            service=record.get("service"),
+            slot=record.get("slot"),
+            node=record.get("assigned") or "",
+            desired=record.get("desired"),
+        )
+        self.paths[path.id] = path
+        spec = self._context.specs.get(path.service)
+        if spec is not None:
+            spec.paths.append(path)
+            path.advance(spec.build_step())
+        place = f"node {path.node}" if path.slot is None else f"slot {path.slot}"
+        text = f"created the task for {place}"
+        if (old := self._find_replaced_task(path, record.get("index"))) is not None:
+            text += f" to replace task {old.id[:SHORT_ID_LENGTH]}"
+            text += _format_reason(self._context.find_reason_to_stop(old))
+        elif spec is not None:
+            text += _format_reason(_describe_demand(spec.record))
+        _advance(path, record, "orchestrator", text)
+        if old is not None:
+            text = f"created task {path.id[:SHORT_ID_LENGTH]} to replace this task"
+            _add_remark(old, record, "orchestrator", text)
+        self._newest[_get_slot_key(path)] = path
+
+    def _find_replaced_task(self, path: TaskPath, index: int) -> TaskPath | None:
+        key = _get_slot_key(path)
+        stopped_at, stopped = self._last_stopped.get(key, (None, None))
+        if stopped_at == index:
+            return stopped
+        # An update creates the new task before it stops the old one.
+        old = self._newest.get(key)
+        if old is None or old.has_ended or not old.is_wanted:
+            return None
+        return old
+
+    def _on_state(self, path: TaskPath, record: TraceRecord) -> None:
+        was_preassigned = bool(path.node) and record.get("from") is not None
+        previous, path.state = path.state, record.get("to")
+        path.node = record.get("assigned") or ""
+        if previous == "new" and path.state == "pending":
+            addresses = self._addresses.pop(path.id, ())
+            _advance(path, record, "allocator", _describe_addresses(addresses))
+        if previous in ("new", "pending") and path.state not in ("new", "pending"):
+            self._on_scheduled(path, record, was_preassigned=was_preassigned)
+        if path.state != previous and (path.state == "running" or path.has_ended):
+            _add_outcome(path, record)
+        if path.desired != record.get("desired"):
+            path.desired = record.get("desired")
+            text = f"set the desired state to {path.desired}"
+            if not path.is_wanted:
+                text += _format_reason(self._context.find_reason_to_stop(path))
+                self._last_stopped[_get_slot_key(path)] = record.get("index"), path
+            _add_remark(path, record, "orchestrator", text)
+
+    def _on_scheduled(self, path: TaskPath, record: TraceRecord, *, was_preassigned: bool) -> None:
+        choice = self._choices.pop(path.id, None)
+        if not path.node or (was_preassigned and path.has_ended):
+            return
+        if was_preassigned:
+            text = f"confirmed that the preassigned node {path.node} can run the task"
+        elif choice is not None and choice.get("subject") == path.node:
+            filters = ", ".join(choice.get("filters"))
+            text = f"chose {path.node}: {choice.get('message')}; filters: {filters}"
+        else:
+            text = f"chose {path.node}"
+        _advance(path, record, "scheduler", text)
+
+    def _on_container(self, path: TaskPath, record: TraceRecord) -> None:
+        self._obstacles.pop(path.id, None)
+        match record.get("action"):
+            case "create":
+                _advance(path, record, "executor", "created the container")
+            case "start":
+                self._containers[record.node][path.id] = path
+                _advance(path, record, "executor", "started the container")
+                if record.get("healthy") is False:
+                    self._obstacles[path.id] = "executor", "the container isn't healthy yet"
+            # The end of a container that died with its node is already a step.
+            case "die" if path.id in self._containers[record.node]:
+                del self._containers[record.node][path.id]
+                code = record.get("exit_code")
+                text = f"the container exited with code {code}"
+                _advance(path, record, "executor", text, has_failed=bool(code) and path.is_wanted)
+            case "remove":
+                self._containers[record.node].pop(path.id, None)
+                _advance(path, record, "executor", "removed the container")
+
+    def _update_progress(self, path: TaskPath, t: Instant) -> None:
+        remaining, reason = COMPONENTS[path.reached :], None
+        if path.has_ended or path.state == "running":
+            self._waiting.pop(path.id, None)
+            self._obstacles.pop(path.id, None)
+        else:
+            self._waiting[path.id] = path
+            remaining = remaining or ("executor",)
+            reason = self._find_reason_to_wait(path, remaining[0])
+        progress = Progress(t, remaining, reason or "", path.has_ended)
+        if not path.progress or path.progress[-1]._replace(t=t) != progress:
+            path.progress.append(progress)
+
+    def _find_reason_to_wait(self, path: TaskPath, component: Component) -> str | None:
+        context = self._context
+        blocked, obstacle = self._obstacles.get(path.id, (None, None))
+        if component in ("allocator", "scheduler"):
+            return context.describe_missing_leader() or (obstacle if blocked == component else None)
+        if outage := context.describe_outage(path.node):
+            return outage
+        if blocked == "executor":
+            return obstacle
+        if path.state == path.desired == "ready":
+            return (
+                "the desired state is still ready; a replacement starts after the old task has "
+                "stopped and any restart delay has passed"
+            )
+        reason = context.describe_missing_leader() or context.describe_missing_session(path.node)
+        if reason is not None and component == "executor":
+            return f"the task's state can't be reported, because {reason}"
+        return reason
+
+
+def _advance(
+    path: TaskPath,
+    record: TraceRecord,
+    component: Component,
+    text: str,
+    *,
+    has_failed: bool = False,
+) -> None:
+    path.advance(Step(record.t, component, "failed" if has_failed else "done", record.node, text))
+
+
+def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text: str) -> None:
+    """Add a step that doesn't take the task any further."""
+    path.steps.append(Step(record.t, component, "done", record.node, text))
+
+
+def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
+    """Add the step in which a task became running or ended, for the component that decided it."""
+    error = f": {record.get('error')}" if record.get("error") else ""
+    has_failed = path.state in ("failed", "rejected", "orphaned")
+    component: Component
+    if "enforcer" in record.get("message"):
+        component = "orchestrator"
+    elif path.state == "orphaned":
+        component = "API" if "deleted" in record.get("message") else "dispatcher"
+    elif path.state == "shutdown" and record.get("from") == "pending":
+        _advance(path, record, "scheduler", "set the state to shutdown without assigning a node")
+        return
+    else:
+        text = f"reported the state {path.state}{error}"
+        path.advance(
+            Step(record.t, "executor", "failed" if has_failed else "done", path.node, text)
+        )
+        return
+    text = f"set the state to {path.state}{error}"
+    path.steps.append(
+        Step(record.t, component, "failed" if has_failed else "done", record.node, text)
+    )
+
+
+def _get_slot_key(path: TaskPath) -> _SlotKey:
+    return path.service, path.node if path.slot is None else path.slot
+
+
+def _format_reason(reason: str | None) -> str:
+    return "" if reason is None else f", because {reason}"
+
+
+def _describe_demand(spec: TraceRecord) -> str:
+    match spec.get("mode"):
+        case "replicated":
+            return f"the service needs {plural(spec.get('replicas'), 'replica')}"
+        case "global":
+            return "a global service needs a task on every eligible node"
+        case "global-job":
+            return "a global job runs once on every eligible node"
+        case _:
+            return "the job needs another completion"
+
+
+def _describe_addresses(addresses: Sequence[str]) -> str:
+    pairs = [entry.rpartition("=") for entry in addresses]
+    if not pairs:
+        return "had no address to allocate, and marked the task as pending"
+    return "allocated " + ", ".join(f"{address} on {network}" for network, _, address in pairs)

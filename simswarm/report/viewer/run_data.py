@@ -1,0 +1,155 @@
+"""Builds the data from which the viewer's script draws one run, finished or still in progress."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+from itertools import accumulate
+from typing import Any
+
+from simswarm.report.story import Line, Story
+from simswarm.report.task_path import TaskPaths
+from simswarm.report.viewer.calls import TRAFFIC_KINDS, build_call_graph
+from simswarm.report.viewer.faults import FaultSpans
+from simswarm.report.viewer.path_data import pack_task_paths
+from simswarm.report.viewer.tracks import Status, Track, Tracks, natural_sort_key, to_milliseconds
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace import TraceRecord
+
+MAX_POINTS = 1_000
+"""Failed requests are counted in at most this many intervals."""
+
+
+class RunDataBuilder:
+    """Converts a growing trace to the data of the script's `RunView`, reading each record once."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self.record_count = 0
+        """The number of records added so far, which is the position of the next one."""
+        self._scenario = scenario
+        self._tracks = Tracks()
+        self._faults = FaultSpans()
+        self._paths = TaskPaths()
+        self._story = Story(raft_alone=scenario.hunt is not None)
+        self._is_closed = False
+        self._closing_lines: list[Line] = []
+        self._traffic_records: list[TraceRecord] = []
+
+    def add(self, records: Iterable[TraceRecord]) -> None:
+        """Process the next records of the trace."""
+        for record in records:
+            self.record_count += 1
+            self._tracks.on_record(record)
+            self._faults.on_record(record)
+            self._paths.on_record(record)
+            self._story.on_record(record)
+            if record.kind in TRAFFIC_KINDS:
+                self._traffic_records.append(record)
+
+    def close(self, lines: Iterable[Line] = ()) -> None:
+        """Complete the story of a run that has ended, and add further `lines` to it."""
+        self._story.close()
+        self._is_closed = True
+        self._closing_lines = list(lines)
+
+    @property
+    def story(self) -> list[Line]:
+        """The lines of the story so far, in chronological order."""
+        return sorted([*self._story.lines, *self._closing_lines], key=lambda line: line.t)
+
+    def build(self, end: Instant) -> dict[str, object]:
+        """Return the run up to the time `end`, ready for `json.dumps`.
+
+        All records up to that time must have been added.
+        """
+        if not self._is_closed:
+            self._story.advance(end)
+        scenario, tracks = self._scenario, self._tracks
+        states: dict[Any, int] = {None: 0}
+
+        def pack(track: Track[Any]) -> list[tuple[int, int]]:
+            """Replace each state by its index in a shared table, to shrink the page."""
+            return [(t, states.setdefault(state, len(states))) for t, state in track]
+
+        nodes = sorted(tracks.nodes, key=natural_sort_key)
+        names = sorted(
+            tracks.task_names.items(), key=lambda item: (item[1].service, item[1].slot or 0)
+        )
+        return {
+            "end": to_milliseconds(end),
+            "nodes": [[name, pack(tracks.nodes[name])] for name in nodes],
+            "zones": [[node.name, node.zone] for node in scenario.cluster.machines if node.zone],
+            "services": [[name, pack(track)] for name, track in tracks.services.items()],
+            "tasks": [[*name, pack(tracks.tasks[task])] for task, name in names],
+            "paths": pack_task_paths(self._paths, (task for task, _ in names)),
+            "states": [state and state._asdict() for state in states],
+            "story": [
+                [to_milliseconds(line.t), line.text, line.alarm, line.without_outcome]
+                for line in _join_commands_with_errors(self.story)
+            ],
+            "faults": list(self._faults.spans),
+            "running": _count_tasks(tracks, ("running",)),
+            "believed": _count_tasks(tracks, ("running", "gone")),
+            "traffic": _summarize_traffic(scenario, self._traffic_records, end),
+            "calls": build_call_graph(scenario, self._traffic_records),
+        }
+
+
+def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:
+    """Name each failed `docker` command in full, and only once if it has failed immediately.
+
+    The story has the lines `docker ARGUMENTS` and `ARGUMENTS: ERROR` for such a command.
+    """
+    joined: list[Line] = []
+    commands: dict[str, Line] = {}
+    for line in lines:
+        text = f"docker {line.text}"
+        prefixes = (text[: colon.start()] for colon in re.finditer(": ", text))
+        command = next((commands[prefix] for prefix in prefixes if prefix in commands), None)
+        if command is None:
+            commands[line.text] = line
+            joined.append(line)
+            continue
+        if line.t - command.t < SECOND and command in joined:
+            joined.remove(command)
+        joined.append(replace(line, text=text))
+    return joined
+
+
+def _count_tasks(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]]:
+    """Return the number of tasks with one of these statuses over time."""
+    changes: Counter[int] = Counter()
+    for track in tracks.tasks.values():
+        counted = False
+        for t, task in track:
+            counts = task is not None and task.status in statuses
+            changes[t] += counts - counted
+            counted = counts
+    times = sorted(t for t, change in changes.items() if change)
+    return list(zip(times, accumulate(changes[t] for t in times), strict=True))
+
+
+def _summarize_traffic(
+    scenario: Scenario, records: Iterable[TraceRecord], end: Instant
+) -> dict[str, object] | None:
+    """Return the request rate of each traffic flow, and the failed requests per time interval."""
+    flows = scenario.traffic
+    if not flows:
+        return None
+    interval = 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1)
+    counts: Counter[tuple[int, str, str]] = Counter()
+    for record in records:
+        if record.kind == "request.failed":
+            sent = to_milliseconds(record.t - round(record.get("duration") * SECOND))
+            until = min(-(-sent // interval) * interval, to_milliseconds(end))
+            counts[until, record.get("flow") or record.get("service"), record.get("error")] += 1
+    rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
+    return {
+        "flows": list(zip(list_flow_names(flows), rates, strict=True)),
+        "interval": interval,
+        "failures": [[t, error, count, flow] for (t, flow, error), count in sorted(counts.items())],
+    }

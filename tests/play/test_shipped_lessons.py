@@ -1,0 +1,58 @@
+"""Tests that take every shipped lesson, and the example of the documentation, to its end."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from pathlib import Path
+
+import pytest
+
+import simswarm
+from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons
+from tests.play.student import take_lesson
+
+DOCS = Path(__file__).parents[2] / "docs" / "how-to"
+LESSONS = load_shipped_lessons()
+each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=[lesson.name for lesson in LESSONS])
+
+
+async def complete(lesson: Lesson, *, seed: int = 1, hesitation_seconds: int = 0) -> str:
+    """Check that each step is done by its command and no earlier, and return the saved session."""
+    async with take_lesson(lesson, seed) as student:
+        for index, step in enumerate(lesson.steps):
+            await student.wait(hesitation_seconds)
+            await student.type(step.node, "docker version")
+            await student.type(step.node, f"false && {{ {step.command}; }}")
+            assert student.progress.done == index, f"done too early: {step.command}"
+            output = await student.type(step.node, step.command)
+            assert student.progress.done == index + 1, f"{step.command}\n{output}"
+        assert student.progress.current_step is None
+        return student.playground.session.recording()
+
+
+@each_lesson
+def test_each_step_is_done_by_its_command_and_not_by_a_wrong_or_failed_one(lesson: Lesson) -> None:
+    asyncio.run(complete(lesson))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "seconds"), [(1, 60), (2, 7), (3, 1)])
+@each_lesson
+def test_waiting_neither_completes_a_step_nor_prevents_it(
+    lesson: Lesson, seed: int, seconds: int
+) -> None:
+    recording = asyncio.run(complete(lesson, seed=seed, hesitation_seconds=seconds))
+    assert f"{simswarm.run(recording).digest}" in recording
+
+
+def test_the_example_of_the_documentation_can_be_completed(tmp_path: Path) -> None:
+    (example,) = re.findall(r"```yaml\n(.*?)```", (DOCS / "lessons.md").read_text(), re.DOTALL)
+    path = tmp_path / "drain.yaml"
+    path.write_text(example)
+    asyncio.run(complete(load_lesson(str(path)), hesitation_seconds=10))
+
+
+def test_the_teaching_page_names_every_lesson_in_order() -> None:
+    named = re.findall(r"--lesson ([a-z-]+)", (DOCS / "teaching.md").read_text())
+    assert [name for name in named if name != "list"] == [lesson.name for lesson in LESSONS]

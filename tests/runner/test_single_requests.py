@@ -1,0 +1,44 @@
+"""A `request` event sends one request to a published port, and records its outcome."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.swarm.base.errors import SimswarmError
+
+SCENARIO = """simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: nginx, ports: ["8080:80"], deploy: {replicas: 2}}}}
+until: 20s
+events:
+"""
+
+
+def run_events(*events: str) -> simswarm.Run:
+    return simswarm.run(SCENARIO + "".join(f"  - {event}\n" for event in events))
+
+
+def test_requests_need_no_setting_and_rotate_over_the_tasks():
+    run = run_events("{every: {period: 1s, start: 10s, times: 2}, request: {node: w1, port: 8080}}")
+    tasks = [record.get("answerer") for record in run.trace.records("traffic.response")]
+    assert sorted(tasks) == ["web.1", "web.2"]
+
+
+def test_a_sender_retries_until_a_partition_heals_or_the_request_times_out():
+    run = run_events(
+        "{at: 10s, partition: [m1], for: 2s}",
+        "{at: 10.1s, request: {node: w1, port: 8080, from: m1, timeout: 1s}}",
+        "{at: 10.2s, request: {node: w1, port: 8080, from: m1}}",
+    )
+    early, late = run.trace.records("traffic.response")
+    assert (early.get("error"), early.get("duration")) == ("timed out", 1.0)
+    assert late.get("error") is None
+    assert late.get("duration") > 1.8
+    story = [line.text for line in run.story_lines()]
+    assert any("the request to w1:8080 fails: timed out" in text for text in story)
+
+
+def test_a_request_to_an_unknown_node_is_an_error():
+    with pytest.raises(SimswarmError, match="there is no node 'w7'"):
+        run_events("{at: 1s, request: {node: w7}}")
