@@ -25,8 +25,6 @@ from simswarm.cli.serve import SEED
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_status, put, state, warn
 from simswarm.cli.view import has_display
-from simswarm.files.problems import ScenarioErrors
-from simswarm.swarm.base.time import SECOND
 
 if TYPE_CHECKING:
     from simswarm.play.lessons import Lesson
@@ -118,7 +116,9 @@ def play(
 
 
 def _load_scenario(file: str | None, nodes: str | None, seed: int | None) -> Scenario:
+    from simswarm.files.problems import ScenarioErrors
     from simswarm.play.playground import DEFAULT_NODES, load_start_scenario
+    from simswarm.swarm.base.time import SECOND
 
     if file is not None:
         refuse_options("FILE describes the machines", {"--nodes": nodes})

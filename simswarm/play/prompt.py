@@ -115,15 +115,20 @@ class Prompt:
         """True while a command is running."""
         return self._execution is not None
 
+    @property
+    def is_asking(self) -> bool:
+        """True if the next line is the response to a program's question, not a command."""
+        return isinstance(self._reader, Question)
+
     def is_complete(self, text: str) -> bool:
         """Return False if a quote, loop, pipe, backslash or here-document needs another line."""
-        if isinstance(self._reader, Question):
+        if self.is_asking:
             return True
         return len(text) > MAX_COMMAND_LENGTH or self._shell.is_complete(_make_encodable(text))
 
     def interrupt(self) -> None:
         """Stop the running command, or withdraw its question, as Ctrl-C does."""
-        if isinstance(self._reader, Question):
+        if self.is_asking:
             self._reader = None
         self._abort(CommandError("", INTERRUPTED))
 

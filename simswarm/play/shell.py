@@ -126,8 +126,9 @@ class Shell:
         """Create a shell on `files`, in which `commands` add to or replace the built-in ones."""
         self._files = files
         self._bash = self._create_interpreter(HOME, {"HOME": HOME}, _NO_TIMEOUT_SECONDS)
-        filters = {name: partial(self._run_filter, name) for name in _UNINTERRUPTIBLE_FILTERS}
-        for name, command in {**filters, **commands}.items():
+        for name in _UNINTERRUPTIBLE_FILTERS:
+            self.set_command(name, partial(self._run_filter, name))
+        for name, command in commands.items():
             self.set_command(name, command)
 
     def set_command(self, name: str, command: ShellCommand) -> None:

@@ -143,8 +143,10 @@ def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | No
                 portal.call(terminal.prompt.interrupt)
                 continue
             except EOFError:
+                # Like `exit`, Ctrl-D leaves only the innermost question, container or `ssh`.
                 terminal.write("\n", is_error=False)
-                return
+                command = None if terminal.prompt.is_asking else "exit 0"
+                portal.call(terminal.prompt.interrupt)
             if command is not None:
                 _run_interruptibly(portal, terminal, command)
 

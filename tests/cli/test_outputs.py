@@ -77,6 +77,7 @@ OUTPUT_OPTIONS = {
 """For each output option: a value that would overwrite an input, and the other arguments."""
 OTHER_PATH_OPTIONS = {
     "--env-file",
+    "--files",
     "--on",
     "--stages",
     "--tls-cert",

@@ -105,7 +105,7 @@ def test_at_a_keyboard_the_clock_runs_and_ctrl_c_stops_only_the_command(tmp_path
         child.expect_exact("\nnode1\r\n")
         child.sendline("ssh node2")
         child.expect_exact("node2$ ")
-        child.sendline("exit")
+        child.sendeof()
         child.expect_exact("node1$ ")
         child.sendline("exit")
         child.expect(pexpect.EOF)

@@ -171,6 +171,9 @@ class _SetupFrontEnd:
     def write(self, text: str, *, is_error: bool) -> None:
         self.last_output = (self.last_output + text)[-self._KEPT_CHARACTERS :]
 
+    def clear(self) -> None:
+        self.last_output = ""
+
     def notify(self, text: str) -> None:
         """Ignore a notice, because nobody watches the setup."""
 

@@ -30,6 +30,7 @@ STABLE_TIME: Duration = 5 * SECOND
 _POLL_PERIOD: Duration = 200 * MILLISECOND
 _REPORT_DELAY: Duration = 3 * SECOND
 """The time after which a problem is reported at a keyboard. Some problems resolve themselves."""
+_EXITED = "a task has exited, although it should keep running; give it a command such as `sleep 1d`"
 _INTERRUPT_HINT = "Still waiting. Ctrl-C ends the wait, and the operation continues without it."
 
 
@@ -153,7 +154,7 @@ class _Progress:
             if task.desired_state <= TaskState.COMPLETE and task.status.error:
                 return task.status.error
             if _has_failed(task) and task.id not in self._earlier_failures:
-                return task.status.error or "a task has exited, although it should keep running"
+                return task.status.error or _EXITED
         return ""
 
     def describe(self) -> str:

@@ -90,7 +90,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "role term leader previous_term cause subject",
             "a manager boots, or changes its role (follower, candidate, leader) or its term. "
             "`leader` is null if it is unknown; `previous_term` is null unless only the term has "
-            "changed. `cause` is present if a simulated leader steps down: higher_term (in a "
+            "changed. `cause` is null unless a simulated leader steps down: higher_term (in a "
             "message from `subject`), transfer (of leadership to `subject`), no_quorum, removed "
             "(from the voters) or new_cluster",
         ),

@@ -626,7 +626,7 @@ class Consensus:
     def _trace_role_change(self, role: Role, term: int, leader: RaftID) -> None:
         previous_term = self._term if role is self._role else None
         steps_down = self._role is Role.LEADER and role is not Role.LEADER
-        cause = self._explain_step_down(term) if steps_down else {}
+        cause, subject = self._explain_step_down(term) if steps_down else (None, None)
         self._role, self._term = role, term
         known = self.group.members.get(leader)
         self._out.observe(
@@ -635,22 +635,21 @@ class Consensus:
             term=term,
             leader=None if known is None else known.name,
             previous_term=previous_term,
-            **cause,
+            cause=cause,
+            subject=subject,
         )
 
-    def _explain_step_down(self, new_term: int) -> dict[str, str]:
-        """Return the trace fields that say why this leader has become a follower."""
+    def _explain_step_down(self, new_term: int) -> tuple[str, str | None]:
+        """Return the reason why this leader has become a follower, and the member behind it."""
         message = self._higher_term_message
         if message is not None and message.term == new_term > self._term:
             is_transfer = isinstance(message, RequestVote) and message.transfer
             sender = self.group.members.get(message.source)
-            return {
-                "cause": "transfer" if is_transfer else "higher_term",
-                "subject": f"raft {message.source}" if sender is None else sender.name,
-            }
+            name = f"raft {message.source}" if sender is None else sender.name
+            return ("transfer" if is_transfer else "higher_term"), name
         if self._is_forcing_new_cluster:
-            return {"cause": "new_cluster"}
-        return {"cause": "no_quorum" if self.raw.raft.is_voter else "removed"}
+            return "new_cluster", None
+        return ("no_quorum" if self.raw.raft.is_voter else "removed"), None
 
 
 _all_datagrams: Mapping[type, Channel] = dict.fromkeys(CHANNELS, Channel.DATAGRAM)

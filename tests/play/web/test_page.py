@@ -346,6 +346,16 @@ def test_ctrl_c_outside_the_prompt_stops_a_command_unless_it_copies(tab, server)
 
 
 @slow
+def test_text_that_is_typed_after_a_click_goes_to_the_prompt(tab, server):
+    server.run("sim speed 1")
+    tab.goto(server.url)
+    button(tab, "Pause").click()
+    tab.keyboard.type("echo typed $((6 * 7))\n")
+    expect(screen(tab)).to_contain_text("typed 42")
+    expect(button(tab, "Resume")).to_be_visible()
+
+
+@slow
 def test_a_command_returns_the_view_to_the_present(tab, server):
     server.run("sleep 5")
     tab.goto(server.url)

@@ -223,10 +223,13 @@ class Workbench {
     addEventListener("pagehide", () => this.selected && this.store());
   }
 
-  /** Make Ctrl-C press Stop wherever the focus is, unless it copies. A console handles its own keys. */
-  onPageKey({ key, ctrlKey, target }) {
-    if (!ctrlKey || key !== "c" || target.closest(".console")) return;
-    if (!byId("stop").hidden && !String(getSelection())) byId("stop").click();
+  /** Send text to the prompt, and Ctrl-C to Stop unless it copies, wherever the focus is. A console handles its own keys. */
+  onPageKey({ key, ctrlKey, metaKey, altKey, target }) {
+    if (target.closest(".console")) return;
+    if (ctrlKey && key === "c" && !byId("stop").hidden && !String(getSelection())) byId("stop").click();
+    const isText = /^\S$/u.test(key) && !(ctrlKey || metaKey || altKey); // A space presses the focused button.
+    const isEditing = target.closest("textarea, input:not([type=range]), dialog");
+    if (isText && !isEditing && this.selected === this.console) this.console.focus();
   }
 
   /** Keep the selected tab and the unsent inputs for a reload. The server has everything else. */
