@@ -108,6 +108,7 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.fidelity
 	$(BIN)/python -m tools.timers
 	$(BIN)/python -m tools.servers
+	$(BIN)/python -m tools.mesh
 	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
 
 # Generate notebooks/NAME.ipynb, including its outputs, from notebooks/NAME.py.

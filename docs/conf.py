@@ -67,6 +67,7 @@ SIDEBAR = {
         "docs/reference/commands",
         "docs/reference/scenario-format",
         "docs/reference/conditions",
+        "docs/reference/images",
         "docs/reference/results",
         "docs/trace-format",
         "docs/reference/api",

@@ -12,7 +12,7 @@ The events are dispatched by `monitor.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from simswarm.swarm.base.time import Duration, Instant
@@ -103,6 +103,24 @@ def stop_invariants(invariants: Sequence[Invariant], error: Exception) -> None:
     for invariant in invariants:
         invariant.stopped = f"{type(error).__name__}: {error}"
         invariant.has_raised = True
+
+
+def describe_stopped_checkers(reasons: Iterable[tuple[str, str]]) -> list[str]:
+    """Return one line for each distinct reason why the checkers of invariants have stopped.
+
+    Args:
+        reasons: The name of each invariant with its `stopped`, which is empty if it didn't stop.
+    """
+    names_by_reason: dict[str, list[str]] = {}
+    for name, reason in reasons:
+        if reason:
+            names_by_reason.setdefault(reason, []).append(name)
+    return [
+        f"{names[0]}: its checker stopped ({reason})"
+        if len(names) == 1
+        else f"{len(names)} invariants: their checkers stopped ({reason})"
+        for reason, names in names_by_reason.items()
+    ]
 
 
 Announce = Callable[[Invariant, Violation], None]

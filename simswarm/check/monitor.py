@@ -380,6 +380,8 @@ class Monitor:
             self._force_new_cluster(record.node, record.get("index", 0))
         elif record.kind == "engine.container":
             call_handler(self.single_start, self.single_start.on_container_event, record)
+        elif record.kind == "worker.unstored":
+            self.history.unstored_tasks.update(record.get("tasks"))
         elif record.kind == "disk.fault":
             self.disks.on_disk_fault(record)
         elif record.kind == "node.failed":

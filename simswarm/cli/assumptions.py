@@ -23,6 +23,7 @@ _OTHER_CLUSTER_SETTINGS = {
     "cluster.network": "network profile {}",
     "cluster.node.boot": "node boot time",
     "cluster.existing": "existing external objects",
+    "audit.shared": "shared directories",
     "cluster.log_drivers": "log drivers",
     "cluster.secret_drivers": "secret drivers",
 }
@@ -34,8 +35,10 @@ _OWNED_SETTING = re.compile(
 _FIELD_TOPICS = {
     **dict.fromkeys(("pull", "start", "listen"), "start-up times"),
     **dict.fromkeys(("via", "through"), "route"),
+    **dict.fromkeys(("holds", "data", "volumes"), "data directories"),
     "sigterm": "SIGTERM handling",
     "job": "job duration",
+    "memory": "memory usage",
     "takes": "response time",
     "needs_timeout": "dependency timeout",
     "resolve": "name resolution",

@@ -104,8 +104,10 @@ def _format_current_value(setting: Input) -> str:
     from simswarm.analysis.sweep.sensitivity import format_time
 
     if isinstance(setting, ChoiceInput):
-        return f"{'no limit' if setting.now == 'null' else setting.now} (assumed)"
-    return format_time(setting.median) + (" (assumed)" if setting.assumed else "")
+        value = "no limit" if setting.now == "null" else setting.now
+    else:
+        value = format_time(setting.median)
+    return value + (" (assumed)" if setting.assumed else "")
 
 
 def _describe_effect(effect: Effect) -> str:

@@ -100,6 +100,8 @@ def print_verdicts(run: Run) -> None:
 
 def print_checks(run: Run) -> None:
     """Print every expectation with its margin, and every violated invariant."""
+    from simswarm.check.invariant import describe_stopped_checkers
+
     width = max([len(outcome.name) for outcome in run.expectations], default=0)
     for outcome in run.expectations:
         _print_verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
@@ -112,16 +114,14 @@ def print_checks(run: Run) -> None:
     for invariant in run.invariants:
         for violation in invariant.violations:
             _print_verdict("fail", f"{invariant.name}: {violation}")
-        if invariant.stopped:
-            _print_verdict(
-                "undecided", f"{invariant.name}: its checker stopped ({invariant.stopped})"
-            )
-        elif state.verbose and invariant.holds and not invariant.checked:
+        if state.verbose and invariant.holds and not invariant.checked:
             print_text(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:
             _print_verdict(
                 "pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}"
             )
+    for line in describe_stopped_checkers((item.name, item.stopped) for item in run.invariants):
+        _print_verdict("undecided", line)
 
 
 def print_conclusion(run: Run) -> None:

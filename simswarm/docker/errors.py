@@ -7,9 +7,13 @@ from __future__ import annotations
 
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.gotemplate import BadTemplate
+from simswarm.swarm.node.refusals import INVALID_MANAGER_TEXT, INVALID_ROOT_TEXT
 from simswarm.swarm.wire.control import CallFailed
 
 _WITHOUT_CODE = (
+    INVALID_MANAGER_TEXT,
+    INVALID_ROOT_TEXT,
+    "x509: ",
     "Timeout was reached before node joined",
     "This node is ",
     "Swarm is encrypted",

@@ -18,9 +18,9 @@ from simswarm.live.containers import (
     resolve_local_image_name,
 )
 from simswarm.live.fault_support import Finding
-from simswarm.scenario.inference import infer_applications
-from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.images import ImageBehaviour, ImageChange, shorten_image_name
+from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
+from simswarm.scenario.model import Flow, Scenario, actions
+from simswarm.scenario.model.images import FACTS, ImageBehaviour, ImageChange, shorten_image_name
 from simswarm.scenario.services import KnownService
 from simswarm.worlds.sim.machine.containers import KILLED
 
@@ -66,13 +66,30 @@ def check_container_support(scenario: Scenario, replaced: list[str] | None) -> I
             )
             yield "W401", ("applications", service.name), message, ""
     proxies = {service.name for service in services if _list_real_images(service, real)}
-    for index, flow in enumerate(infer_applications(scenario).flows):
+    inferred = infer_applications(scenario)
+    for index, flow in enumerate(inferred.flows):
+        if flow.through not in proxies:
+            yield from _check_network_choice(flow, inferred, ("traffic", index, "to"))
         if flow.service is None and flow.through in proxies:
             message = (
                 f"requests to the real proxy '{flow.through}' use the selected "
                 "service's name as their Host header"
             )
             yield "W401", ("traffic", index, "to"), message, ""
+
+
+def _check_network_choice(flow: Flow, inferred: InferenceResult, path: Path) -> Iterator[Finding]:
+    """Yield an error if a stub proxy would have to choose a random network for a flow's target."""
+    poller, services = inferred.find_poller(flow.through or ""), inferred.services
+    if poller is None:
+        return
+    polling = poller.configure(poller.service.spec)
+    for target in find_flow_targets(flow, services):
+        networks = polling.list_networks(target, services) or []
+        if len(networks) > 1 and not set(networks) <= poller.service.names.keys():
+            message = f"a stub proxy can't choose a random network of '{target.name}'"
+            hint = f"name the network in a label, or in applications.{flow.through}.resolve.network"
+            yield "E402", path, message, hint
 
 
 def check_in_memory_container_support(scenario: Scenario) -> Iterator[Finding]:
@@ -97,7 +114,7 @@ def _list_engine_timing_keys(image: ImageBehaviour | ImageChange) -> list[str]:
 
 
 def _format_program_behavior_keys(image: ImageBehaviour | ImageChange) -> str:
-    return ", ".join(sorted(image.model_fields_set.difference(_ENGINE_KEYS)))
+    return ", ".join(sorted(image.model_fields_set.difference(FACTS, _ENGINE_KEYS)))
 
 
 def _check_images(scenario: Scenario, real: set[str]) -> Iterator[Finding]:

@@ -217,11 +217,10 @@ class StubPlanner:
         upstreams = dict.fromkeys(
             serialize_target(flow.to) for flow in flows if flow.through == service.name
         )
-        takes, needs, resolve = (
-            sampler(written.takes or model.TAKES),
-            written.needs,
-            written.resolve,
-        )
+        takes, needs = sampler(written.takes or model.TAKES), written.needs
+        resolve = written.resolve and written.resolve.every
+        if poller := self._inferred.find_poller(service.name):
+            resolve = poller.configure(service.spec).interval
         steps = range(U32 // SAMPLES // 2, U32, U32 if takes.constant else U32 // SAMPLES)
         names = [name for call in calls for name in call.names]
         return Application(
@@ -237,7 +236,7 @@ class StubPlanner:
             needs_for_health=[name for name in needs if needs[name] == "unhealthy"],
             capacity=written.capacity,
             resolve=resolve / SECOND if isinstance(resolve, int) else resolve or "always",
-            retries=written.retries,
+            retries=written.retries or 0,
         )
 
     def _resolve_callees(

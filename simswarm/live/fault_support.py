@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 from simswarm.files.yamltext import Path
 from simswarm.live.options import LiveOptions
+from simswarm.scenario.memory_usage import find_image_memory_settings
 from simswarm.scenario.model import Cluster, Event, Scenario, actions
 from simswarm.scenario.model.cluster import Clock, Network
 from simswarm.worlds.live.guest.lan import MTU, VXLAN_BYTES
@@ -28,6 +29,9 @@ LARGEST_PACKET = MTU - VXLAN_BYTES
 def check_faults(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     """Yield errors for unsupported faults and settings, and warnings for partial support."""
     yield from _check_settings(scenario.cluster, options)
+    for path in find_image_memory_settings(scenario):
+        message = "an image's 'memory' is not supported in live runs"
+        yield "E402", path, message, actions.SHARED_MEMORY
     for index, event in enumerate(scenario.events):
         yield from _check_event(event, ("events", index, event.verb), options)
 

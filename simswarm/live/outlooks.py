@@ -20,6 +20,7 @@ from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.live.guest.commands import UseSwarmView
 from simswarm.worlds.live.stub.role import SwarmView
+from simswarm.worlds.sim.traffic.routing import Address
 
 PERIOD: Duration = 100 * MILLISECOND
 
@@ -63,7 +64,7 @@ class Outlooks:
         return SwarmView(
             {selector: self._directory.select_services(selector) for selector in selectors},
             self._resolve_tasks_by_name(names, service, node)
-            if isinstance(written.resolve, int)
+            if written.resolve and written.resolve.is_polling
             else None,
             not quorum or self._directory.has_quorum(node, quorum),
         )
@@ -78,10 +79,14 @@ class Outlooks:
             for network in task.networks
             if network.name != INGRESS
         ]
-        found = {}
-        for name in names:
-            running = self._directory.running_tasks(name, node, networks)
-            if running is None:
-                return None
-            found[name] = [(task.name, task.address) for task in running]
-        return found
+        discovery = self._directory.create_discovery(service, node, networks)
+        if discovery is None or all(discovery.list_poll_failures()):
+            return None
+        # `container_support.py` rejects scenarios in which the choice of a candidate matters.
+        return {
+            name: [
+                (to.name, to.address if isinstance(to, Address) else "")
+                for to, *_ in discovery.list_backends(name)
+            ]
+            for name in names
+        }

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 
 from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands.image import ImageCommand
+from simswarm.docker.client.commands.network import CreateNetworkCommand
 from simswarm.docker.client.commands.service_logs import LogsCommand
 from simswarm.docker.client.commands.stack import ConfigCommand
 from simswarm.files.problems import Problem, sort_problems
@@ -108,6 +109,11 @@ def _check_actions(scenario: Scenario, options: LiveOptions) -> Iterator[Finding
         match event.action:
             case actions.Docker(command=line, parsed=(_, ImageCommand())):
                 yield "E401", path, f"'{line}' is not supported in live runs", actions.NO_REGISTRY
+            case actions.Docker(
+                command=line, parsed=(_, CreateNetworkCommand(is_local=True, spec=spec))
+            ) if spec.addresses is not None and spec.addresses.subnets:
+                hint = "a live run creates no node-local networks, so their subnets have no effect"
+                yield "E401", path, f"'{line}' is not supported in live runs", hint
             case actions.Docker(command=line) if _prints_secrets(event.action):
                 message = (
                     f"the output of '{line}' will be in the run's bundle, and in a live run it can "

@@ -214,8 +214,8 @@ class LiveTraffic(TrafficRunner):
         if self._ready_since is None:
             self._ready_since = self._live.now
         waited = self._live.now - self._ready_since
-        polls = [application.resolve for application in self._view.applications.values()]
-        poll = max((period for period in polls if isinstance(period, int)), default=0)
+        polls = map(self._directory.find_polling, self._view.applications)
+        poll = max((polling.interval for polling in polls if polling), default=0)
         if waited < poll:
             return "a proxy hasn't refreshed its task list yet"
         reasons = (

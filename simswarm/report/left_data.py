@@ -1,12 +1,11 @@
 """Detects rescheduled tasks that start without the volume data of the tasks that they replace.
 
-    task.data: a container is created with volumes of its node
-        └──> engine.container: it starts, on another node than the last task of its slot
+    task.data: a container starts on another node than the last task of its slot
 
 Volumes of the local driver and bind mounts belong to one node. Swarm copies neither, and Docker
 creates an empty volume where there is none. Tasks of global services never move.
 
-Only trace records are used. `model/volumes.py` determines which mounts hold node-local data.
+Only trace records are used. `scenario/service_data.py` defines which mounts hold data.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ class LeftBehindData(Value, frozen=True):
     node: str
     """The node that the task runs on now."""
     volumes: tuple[str, ...]
-    """The names of the affected volumes, or the mount targets of anonymous volumes."""
+    """The names of the affected volumes, or else the paths in the container."""
     folders: tuple[str, ...]
     left_on: tuple[str, ...]
     """The nodes that still have the data; empty for anonymous volumes."""
@@ -55,8 +54,6 @@ class LeftBehindDataFinder:
     """Tracks which nodes hold data of each replica, to detect data that is left behind."""
 
     def __init__(self) -> None:
-        self._created: dict[str, TraceRecord] = {}
-        """Task → its `task.data` record, until its container starts."""
         self._places: dict[Slot, dict[str, list[str]]] = {}
         """Slot → volume or directory → the nodes that hold its data, most recently used last."""
         self._replicas: dict[str, int] = {}
@@ -65,7 +62,7 @@ class LeftBehindDataFinder:
         self._existing: dict[str, list[str]] = {}
         """Volume → the nodes that had data of it before the scenario began."""
         self._reported: dict[str, None] = {}
-        """Services whose anonymous volumes have already been reported."""
+        """Services whose anonymous volumes or unmounted directories have already been reported."""
 
     def on_record(self, record: TraceRecord) -> LeftBehindData | None:
         """Process a trace record. Return a finding if a task started without its volume data."""
@@ -77,12 +74,8 @@ class LeftBehindDataFinder:
                     self._jobs[service] = None
             case "volume.existing":
                 self._existing.setdefault(str(record.get("volume")), []).append(record.node)
-            case "task.data":
-                self._created[str(record.get("task"))] = record
-            case "engine.container" if record.get("action") == "start":
-                data = self._created.pop(str(record.get("task")), None)
-                if data is not None and (data.get("slot") or data.get("service") in self._jobs):
-                    return self._on_container_start(record.t, record.node, data)
+            case "task.data" if record.get("slot") or record.get("service") in self._jobs:
+                return self._on_container_start(record.t, record.node, record)
         return None
 
     def _on_container_start(
@@ -107,6 +100,11 @@ class LeftBehindDataFinder:
         for mount in (*volumes, *folders):
             places[mount] = [*(place for place in places.get(mount, ()) if place != node), node]
         name = service if self._replicas.get(service) == 1 else f"{service}.{slot}"
+        if (unmounted := data.get("unmounted")) and not is_new and service not in self._reported:
+            self._reported[service] = None
+            message = f"each new container of {service} starts without the data in "
+            message += f"{_join_names(unmounted)}, because none of its volumes holds that directory"
+            return LeftBehindData(t, service, slot, node, tuple(unmounted), (), (), message)
         if moved:
             volumes = tuple(volume for volume in volumes if volume in (missing or moved))
             folders = tuple(folder for folder in folders if folder in (missing or moved))

@@ -122,6 +122,8 @@ class ServiceNarrator:
         """Task whose container failed its health check → a description of the failure."""
         self._needs: dict[str, TraceRecord] = {}
         """Task → the latest record about a dependency that the task could not reach."""
+        self._overloads: dict[str, TraceRecord] = {}
+        """Task → the latest record about a health check that timed out in the task's queue."""
         self._up = False
         self.is_brief = False
         """True while tasks are expected to move; only an operator's scaling is reported then."""
@@ -230,7 +232,14 @@ class ServiceNarrator:
         need = self._needs.get(id)
         if need is not None and record.t - need.t <= BURST_WINDOW:
             description += f"; {_describe_dependency(need)}"
+        overload = self._overloads.pop(id, None)
+        if overload is not None and record.t - overload.t <= BURST_WINDOW:
+            description += f"; {describe_overload(overload)}"
         self._unhealthy[id] = description
+
+    def on_overload(self, record: TraceRecord) -> None:
+        """Record that a health check has timed out in a container's queue."""
+        self._overloads[str(record.get("task"))] = record
 
     def on_unreachable_dependency(self, record: TraceRecord) -> None:
         """Record the unreachable dependency that made a container exit or fail a health check."""
@@ -245,7 +254,7 @@ class ServiceNarrator:
         self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
-        for known in (self._healthy, self._unhealthy, self._needs):
+        for known in (self._healthy, self._unhealthy, self._needs, self._overloads):
             known.pop(id, None)
 
     def on_message(self, record: TraceRecord) -> None:
@@ -418,6 +427,14 @@ def format_task_name(record: TraceRecord) -> str:
     slot = record.get("slot")
     service = record.get("service")
     return f"the {service} task" if slot is None else f"{service}.{slot}"
+
+
+def describe_overload(record: TraceRecord) -> str:
+    """Describe the health check that timed out in an `application.overloaded` record."""
+    return (
+        f"the server is overloaded: the check timed out after {record.get('timeout'):g} s, "
+        f"with {plural(record.get('queued'), 'request')} in the queue"
+    )
 
 
 def _describe_dependency(need: TraceRecord) -> str:

@@ -25,6 +25,7 @@ from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.report.left_data import LeftBehindDataFinder
+from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import SecretNarrator, ServiceNarrator, describe_convergence
@@ -112,7 +113,11 @@ class Story:
         self._repeat_counts: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
-        self._handlers: dict[str, Callable[[TraceRecord], None]] = {
+        self._handlers = self._build_handlers()
+
+    def _build_handlers(self) -> dict[str, Callable[[TraceRecord], None]]:
+        """Return the handler of each record kind."""
+        return {
             "event": self._on_scenario_event,
             "swarm.up": self._on_swarm_up,
             "swarm.converged": self._on_converged,
@@ -133,6 +138,7 @@ class Story:
             "call": self._on_command_result,
             "invariant": self._on_invariant_violation,
             "connection.broken": self._on_broken_connection,
+            "memory.kill": self._on_oom_kill,
             "gossip.member": self._on_gossip_member_change,
             "gossip.unreadable": self._on_undecryptable_gossip,
             "traffic.state": OutageNarrator(self._add_line).on_record,
@@ -140,6 +146,7 @@ class Story:
             "task.removed": self._services.on_removed,
             "engine.health": self._services.on_health,
             "application.needs": self._services.on_unreachable_dependency,
+            "application.overloaded": self._services.on_overload,
             "task.message": self._services.on_message,
             "service.spec": self._services.on_spec,
             "service.update": self._services.on_update,
@@ -147,6 +154,7 @@ class Story:
             "secret.removed": self._secrets.on_record,
             "secret.driver": self._on_secret_driver,
             "volume.plugin": self._on_volume_operation,
+            "data.conflict": self._on_data_conflict,
             "task.awaits": self._on_task_awaiting_volume,
             **dict.fromkeys(SENTENCES, self._on_context_free_record),
             "network.partition": self._on_network_fault,
@@ -178,10 +186,18 @@ class Story:
         if (left := self._data.on_record(record)) is not None:
             self._add_line_with_repeat_limit(left.t, f"data {left.service}", left.message, "")
 
+    def _on_data_conflict(self, record: TraceRecord) -> None:
+        text = f"{record.get('message')}, which can damage the data"
+        self._add_line_with_repeat_limit(record.t, f"conflict {record.get('service')}", text, "")
+
     def _on_broken_connection(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
         text = f"a connection to {service} through {record.node} breaks: {cause}"
         self._add_line_with_repeat_limit(record.t, f"connection {service} {cause}", text, "")
+
+    def _on_oom_kill(self, record: TraceRecord) -> None:
+        key = f"memory {record.get('service')} {record.get('cause')}"
+        self._add_line_with_repeat_limit(record.t, key, describe_oom_kill(record))
 
     def _on_gossip_member_change(self, record: TraceRecord) -> None:
         """Report when the first node declares a peer dead, and when all have readmitted it."""
@@ -691,8 +707,13 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
         f"the start of a task of {record.get('service')} on {record.node} was interrupted: "
         "the task counts as running, healthy or not, but gets no DNS name and no requests"
     ),
+    "worker.unstored": lambda record: (
+        f"{record.node} can't store new tasks on its full disk: they stay accepted, "
+        "so Swarm doesn't replace them"
+    ),
     "traffic.response": _describe_response,
     "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
+    "memory.fault": describe_other_memory_usage,
     "clock.fault": lambda record: f"clock of {record.node} {describe_clock(record)}",
 }
 """Maps a trace record kind to a stateless function that formats its story line ("" for none)."""

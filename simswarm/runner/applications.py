@@ -5,18 +5,22 @@ The servers are implemented in `worlds/sim/traffic/servers.py`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from functools import partial
+from typing import Literal
 
+from simswarm.runner.polling import TaskDiscovery
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model import applications as model
+from simswarm.scenario.polling import Polling
+from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.worlds.sim.traffic.applications import Application, Call
-from simswarm.worlds.sim.traffic.routing import Address
 
 
 class ServiceDirectory:
@@ -27,6 +31,7 @@ class ServiceDirectory:
         self._selectors = {
             serialize_target(flow.to): flow for flow in inferred.flows if flow.service is None
         }
+        self._pollers = {name: inferred.find_poller(name) for name in inferred.applications}
 
     def application(self, service: str) -> Application:
         """Return the application model of a service: its calls, timeouts and capacity."""
@@ -46,15 +51,34 @@ class ServiceDirectory:
             needs_to_start=tuple(name for name in needs if needs[name] == "exit"),
             needs_for_health=tuple(name for name in needs if needs[name] == "unhealthy"),
             capacity=settings.capacity,
-            resolve=settings.resolve or "always",
-            retries=settings.retries,
+            resolve=self._get_resolve_mode(service, settings.resolve),
+            retries=settings.retries or 0,
             quorum=find_quorum_services(self._view, service),
         )
+
+    def _get_resolve_mode(
+        self, service: str, resolve: model.Resolve | None
+    ) -> Literal["always", "once"] | Duration:
+        if polling := self.find_polling(service):
+            return polling.interval
+        return (resolve and resolve.every) or "always"
+
+    def find_polling(self, service: str) -> Polling | None:
+        """Return the settings with which a service's new tasks poll, or None if they use DNS."""
+        poller = self._pollers.get(service)
+        if poller is None:
+            return None
+        facts = self._view.committed.services_by_name.get(service)
+        return poller.configure(poller.service.spec if facts is None else facts.service.spec)
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the network attachments of the task with the given id."""
         found = self._get_task(service, task)
         return () if found is None else found.networks
+
+    def writes_to_local_disk(self, service: str, task: str) -> bool:
+        """Return True if a service has `state: volume`, unless all of its task's data is remote."""
+        return self._view.writes_to_local_disk(service, task)
 
     def is_stopping(self, service: str, task: str) -> bool:
         """Return True if a task is unknown, or its desired state is past `running`."""
@@ -83,26 +107,28 @@ class ServiceDirectory:
             return name
         return next(iter(self._view.committed.resolve_dns_name(name, networks)), name)
 
-    def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
-        """Query the managers from a node for the running tasks that match a name or selector.
-
-        Returns:
-            The tasks' addresses on these networks, or None if the managers are unreachable.
-        """
-        view, leader = self._view, self._view.truth.leader
-        reaches_leader = node == leader or (bool(leader) and view.can_communicate(node, leader))
-        if not (view.truth.is_up(node) and reaches_leader and view.has_working_leader()):
+    def create_discovery(
+        self, service: str, node: str, networks: Sequence[str]
+    ) -> TaskDiscovery | None:
+        """Return the view of a task on this node and these networks; None if it doesn't poll."""
+        polling = self.find_polling(service)
+        if polling is None:
             return None
-        services = (
-            self.resolve_service_name(match, networks) for match in self.select_services(name)
+        flows = [flow for flow in self._inferred.flows if flow.through == service]
+        return TaskDiscovery(
+            view=self._view,
+            services=self._inferred.services,
+            polling=polling,
+            node=node,
+            networks=networks,
+            find_services=partial(self._find_services, networks),
+            upstreams={serialize_target(flow.to) for flow in flows},
         )
-        known = view.committed.services_by_name
-        return [
-            address
-            for service in services
-            if service in known
-            for address in _iter_task_addresses(known[service], networks)
-        ]
+
+    def _find_services(self, networks: Sequence[str], name: str) -> list[ServiceFacts]:
+        known = self._view.committed.services_by_name
+        names = (self.resolve_service_name(match, networks) for match in self.select_services(name))
+        return [known[service] for service in names if service in known]
 
     def has_quorum(self, node: str, services: Sequence[str]) -> bool:
         """Return True if a node reaches a majority of the members of these services."""
@@ -112,19 +138,3 @@ class ServiceDirectory:
         """Return an overlay network's maximum transmission unit (MTU)."""
         found = self._view.committed.networks.get(network)
         return DEFAULT_MTU if found is None else found.spec.mtu
-
-
-def _iter_task_addresses(service: ServiceFacts, networks: Sequence[str]) -> Iterator[Address]:
-    """Yield one address per task whose actual and desired state are both running.
-
-    This is how Traefik selects its backends.
-    """
-    for task in service.tasks.values():
-        shared = [
-            network
-            for network in task.networks
-            if network.network_id in networks and network.addresses
-        ]
-        if shared and task.status.state == task.desired_state == TaskState.RUNNING:
-            address = shared[0].addresses[0].partition("/")[0]
-            yield Address(service.name, shared[0].network_id, address)

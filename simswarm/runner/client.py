@@ -189,6 +189,10 @@ class Clients:
             error=without_secrets(message) or None,
             duration=(self._world.now - attempt.started_at) / 1e9,
         )
+        # Without `--host`, a command changes the local networks of the first node.
+        host = self._world.hosts.get(request.host or next(iter(self._world.hosts)))
+        if isinstance(host, Host):
+            host.report_local_subnets()
         request.undecided |= is_outcome_unknown(done.error)
         if (
             request.undecided
@@ -264,7 +268,7 @@ class ScenarioContext:
     @property
     def local_networks(self) -> LocalNetworks:
         """The local networks of the `--host` node, which defaults to the first node."""
-        return self._view.local_networks.setdefault(self._get_target_host, {})
+        return self._view.get_local_networks(self._get_target_host)
 
     @property
     def local_images(self) -> EngineImageCommands:

@@ -19,6 +19,7 @@ import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -48,6 +49,7 @@ from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.load import load_interactive_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model.event import TRIGGERS
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
@@ -473,23 +475,35 @@ class Cluster:
 
         Args:
             **action: The keys of a scenario event without its trigger, as in `act(link={"from":
-                "m1", "loss": "5%"})`. See `docs/reference/scenario-format.md`.
+                "m1", "loss": "5%"})`. See `docs/reference/scenario-format.md`. With
+                `**{"for": "30s"}`, the action is undone once that much simulated time has passed.
 
         Raises:
-            InvalidSpec: The action is unknown, or its settings are invalid.
+            InvalidSpec: The action is unknown, its settings are invalid, or it has a trigger.
             NotFound: A named node doesn't exist. Without `may_fail=True`, also if a zone, a label
                 or `running(…)` matches no node, or if the target container isn't running.
         """
+        for trigger in TRIGGERS:
+            if trigger in action:
+                raise InvalidSpec(
+                    f"act() executes an action now, so it can't take the trigger '{trigger}': "
+                    "call advance() first, or call act() from a process in `env`"
+                )
         try:
             event = Event.model_validate({"at": "0s", **action})
         except ValidationError as error:
             first = error.errors(include_url=False)[0]
             is_missing = first["type"] == "missing"
             message = f"'{first['loc'][-1]}' is missing" if is_missing else first["msg"]
+            if hint := first.get("ctx", {}).get("hint"):
+                message += f" ({hint})"
             raise InvalidSpec(message) from None
         self._validate_target_names(event)
         self._action_count += 1
-        self._runner.simulation.actions.perform(self._action_count, event)
+        executor = self._runner.simulation.actions
+        done = executor.perform(self._action_count, event)
+        if event.undo_after is not None:
+            self._runner.world.env.call_in(event.undo_after, partial(executor.undo, event), done)
 
     def _validate_target_names(self, event: Event) -> None:
         nodes = self._view.nodes

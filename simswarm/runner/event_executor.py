@@ -146,6 +146,8 @@ class EventExecutor:
                 return self._inject_process_fault(event, action)
             case actions.Slow() | actions.DiskFault() | actions.ClockFault():
                 return self._inject_machine_fault(event, action)
+            case actions.MemoryFault():
+                return self._inject_memory_fault(event, action)
             case actions.Partition():
                 return self._partition_network(event, action)
             case actions.LinkFault():
@@ -553,6 +555,24 @@ class EventExecutor:
             )
         return UndoAction(nodes, partial(self._end_fault, event, fault), self._firing)
 
+    def _inject_memory_fault(self, event: Event, action: actions.MemoryFault) -> UndoAction:
+        nodes, remarks = self._resolve_targets(event, action.target)
+        for name in nodes:
+            total = self._world.host(name).config.description.resources.memory_bytes
+            if self.machine_faults.sum_memory_usage(name) + action.used > total:
+                remarks.append(
+                    f"other processes use more memory than {name} has: the kernel kills only "
+                    "containers in this model, and none without declared memory"
+                )
+        self._record_firing(event, nodes, "", remarks, idle=not nodes)
+        fault = self.machine_faults.begin(nodes, action)
+        # Containers that have outlived their dockerd can still be killed.
+        running = {node for node, _ in self._view.truth.containers}
+        if all(name in self._view.truth.down and name not in running for name in nodes):
+            reason = f"{', '.join(nodes)} stayed down during the fault"
+            self._expect_node_state_change(nodes, reason)
+        return UndoAction(nodes, partial(self.machine_faults.end, fault), self._firing)
+
     def _end_fault(self, event: Event, fault: int) -> None:
         """End a disk, clock or slowness fault, and reboot any node that the disk fault halted."""
         nodes = self.machine_faults.end(fault)
@@ -726,14 +746,13 @@ class EventExecutor:
         return UndoAction(end=end)
 
     def _describe_unaffected_containers(self, action: actions.ChangeImages) -> list[str]:
-        """Return a warning if `healthy: never` won't affect an image's running containers."""
-        broken = {
-            shorten_image_name(name)
-            for name, change in action.images.items()
-            if change.healthy == "never"
-        }
+        """Return a warning if `healthy: never` or `memory` won't affect running containers."""
+        changes = {shorten_image_name(name): change for name, change in action.images.items()}
         for container in self._view.truth.containers.values():
-            if shorten_image_name(container.image) in broken:
+            change = changes.get(shorten_image_name(container.image))
+            if change is not None and change.memory is not None:
+                return [f"the new 'memory' of {container.service} affects only new containers"]
+            if change is not None and change.healthy == "never":
                 target = f"{container.service}.{container.slot or container.node}"
                 return [
                     "'healthy: never' affects only new containers; for a running container, "

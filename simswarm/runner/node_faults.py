@@ -1,6 +1,7 @@
-"""Injects, combines and removes node faults: disk failures, clock errors and slowdowns.
+"""Injects, combines and removes node faults: disk, memory and clock faults, and slowdowns.
 
     disk       faults of one node add up: delays are summed, errors are independent
+    memory     the amounts are summed
     clock      skews and jumps are added; for drift and late timers the newest fault applies
     slow       the newest fault applies
 
@@ -25,11 +26,13 @@ from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import union_probability
 from simswarm.worlds.sim.world import World
 
-MachineFault: TypeAlias = actions.DiskFault | actions.ClockFault | actions.Slow
+MachineFault: TypeAlias = (
+    actions.DiskFault | actions.MemoryFault | actions.ClockFault | actions.Slow
+)
 
 
 class MachineFaults:
-    """Tracks the active disk, clock and slowdown faults of all machines in a run."""
+    """Tracks the active disk, memory, clock and slowdown faults of all machines in a run."""
 
     def __init__(self, world: World, machines: Sequence[Machine]) -> None:
         self._world = world
@@ -59,10 +62,14 @@ class MachineFaults:
         return not self._get_disk_faults(name)
 
     def describe_active_faults(self) -> list[str]:
-        """Return a warning for each disk that is still faulty."""
+        """Return a warning for each disk that is still faulty, and for memory still in use."""
         names = dict.fromkeys(name for nodes, _ in self._faults.values() for name in nodes)
         faulty = [name for name in names if not self.has_healthy_disk(name)]
-        return [f"the disk of {name} is still faulty at the end" for name in faulty]
+        occupied = [name for name in names if self.sum_memory_usage(name)]
+        return [
+            *(f"the disk of {name} is still faulty at the end" for name in faulty),
+            *(f"other processes still use memory on {name} at the end" for name in occupied),
+        ]
 
     def describe_timing_faults(self) -> list[str]:
         """Return a warning for each node that is still slow, or still has a clock fault."""
@@ -84,6 +91,14 @@ class MachineFaults:
             if name in nodes and isinstance(fault, actions.DiskFault)
         ]
 
+    def sum_memory_usage(self, name: str) -> int:
+        """Return the bytes that the active `memory` faults use on a machine."""
+        return sum(
+            fault.used
+            for nodes, fault in self._faults.values()
+            if name in nodes and isinstance(fault, actions.MemoryFault)
+        )
+
     def _get_newest_fault_setting(self, name: str, field: str, default: Any) -> Any:
         """Return the value of `field` from the newest active fault that sets it, or the default."""
         for nodes, fault in self._faults.values():
@@ -104,6 +119,8 @@ class MachineFaults:
                     )
                 case actions.DiskFault():
                     world.set_disk_fault(name, _combine_disk_faults(self._get_disk_faults(name)))
+                case actions.MemoryFault():
+                    world.set_other_memory_usage(name, self.sum_memory_usage(name))
                 case actions.ClockFault(late=late):
                     drift = None
                     if fault.drift is not None:
@@ -137,4 +154,6 @@ def _combine_disk_faults(faults: Sequence[actions.DiskFault]) -> DiskFault:
         elif fault.error:
             failing = union_probability(failing, fault.error)
     full = any(fault.full for fault in faults)
-    return DiskFault(slow=slow, full=full, error=error, failing=failing, slower=slower)
+    return DiskFault(
+        slow=slow, full=full, error=error, failing=failing, slower=slower, uses_preallocation=full
+    )

@@ -125,9 +125,9 @@ def _format_update_flags(action: actions.Update) -> str:
         flags.append(f"--image {action.image}")
     if action.replicas is not None:
         flags.append(f"--replicas {action.replicas}")
-    flags += [f"--label-add {key}={value}" for key, value in action.labels.items()]
-    flags += [f"--env-add {key}={value}" for key, value in action.env.items()]
-    flags += [f"--constraint-add {constraint}" for constraint in action.constraints]
+    flags += [f"--label-add {key}={value}" for key, value in (action.labels or {}).items()]
+    flags += [f"--env-add {key}={value}" for key, value in (action.env or {}).items()]
+    flags += [f"--constraint-add {constraint}" for constraint in action.constraints or ()]
     if action.force:
         flags.append("--force")
     return "".join(f"{flag} " for flag in flags)
@@ -153,11 +153,11 @@ def build_service_change(action: actions.Update) -> ServiceChange:
             "task.restart.window": restart.window,
         }
     lists = {
-        "labels": ListChange(tuple(action.labels.items())),
+        "labels": ListChange(tuple((action.labels or {}).items())),
         "task.container.env": ListChange(
-            tuple(f"{key}={value}" for key, value in action.env.items())
+            tuple(f"{key}={value}" for key, value in (action.env or {}).items())
         ),
-        "task.placement.constraints": ListChange(action.constraints),
+        "task.placement.constraints": ListChange(action.constraints or ()),
     }
     return ServiceChange(
         without_none(settings), lists, replicas=action.replicas, force=action.force

@@ -50,6 +50,7 @@ from simswarm.runner.results.assumptions import (
     compute_usage,
     select_relevant_assumptions,
 )
+from simswarm.runner.results.leaks import format_leak_notes
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
@@ -671,6 +672,7 @@ class ScenarioRunner:
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             warnings.append(f"line {event.line}: {name} never fired")
         warnings += self.simulation.actions.describe_active_faults()
+        warnings += format_leak_notes(self.world)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:

@@ -11,6 +11,7 @@ from simswarm.scenario.grammar.durations import Distribution, Fixed, Quantiles, 
 from simswarm.scenario.model import Cluster, Link
 from simswarm.scenario.model import ImageBehaviour as FileImage
 from simswarm.scenario.model.actions import LinkFault as FileLinkFault
+from simswarm.scenario.model.images import MemoryLeak
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.images import (
@@ -19,6 +20,7 @@ from simswarm.worlds.sim.machine.images import (
     CannotStart,
     Exit,
     ImageBehaviour,
+    MemoryUsage,
     Missing,
     NeverHealthy,
 )
@@ -41,9 +43,16 @@ def build_simulated_image(image: FileImage) -> ImageBehaviour:
     program = (image.entrypoint or (), image.command or ())
     listen = None if isinstance(image.listen, str) else image.listen or LISTEN
     sigterm = image.sigterm or ImageBehaviour().sigterm
+    memory = _convert_memory_usage(image.memory)
     return ImageBehaviour(
-        pull, create, start, healthy, stop, exit, listen, sigterm, *program, image.job
+        pull, create, start, healthy, stop, exit, listen, sigterm, *program, image.job, memory
     )
+
+
+def _convert_memory_usage(usage: int | MemoryLeak | None) -> MemoryUsage | None:
+    if isinstance(usage, MemoryLeak):
+        return MemoryUsage(usage.initial, usage.final, usage.over)
+    return None if usage is None else MemoryUsage(usage, usage)
 
 
 def build_network_profile(cluster: Cluster) -> Profile:

@@ -83,6 +83,7 @@ class Simulation:
         view.addresses.hostnames = scenario.cluster.nodes_by_hostname
         if scenario.begin is None:
             view.starting_services = [service.name for service in scenario.services]
+        view.data.scenario = scenario
         view.applications = self.inferred.applications
         view.flows = dict(zip(list_flow_names(scenario.traffic), self.inferred.flows, strict=True))
         self.monitor.stream.add_committed_listener(self.on_committed)
@@ -198,6 +199,7 @@ class Simulation:
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Apply a committed Raft log entry to the tracked cluster state."""
         self.view.committed.commit(changes, self._clock())
+        self.view.data.on_committed()
         if self.outcome is not None:
             self.outcome.on_committed(changes)
         self._schedule_evaluation()
@@ -215,6 +217,10 @@ class Simulation:
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
+        if record.kind == "engine.container" and record.get("action") == "start":
+            self.view.data.on_container_start(record)
+        elif record.kind == "engine.listen":
+            self.view.data.on_listening_change(record)
         if self.outcome is not None:
             self.outcome.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):

@@ -13,6 +13,7 @@ from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.files.yamltext import Document
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.quantities import serialize_cpus
+from simswarm.scenario.memory_usage import has_memory_usage
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.scenario.text.settings import set_value_at_path
@@ -24,7 +25,8 @@ def cluster_assumptions(scenario: Scenario) -> tuple[Assumption, ...]:
     """Return the assumed `cluster` settings and job durations of a scenario.
 
     These are the settings generated for a scenario without `cluster`, the default node size if a
-    service reserves resources, and the default boot time if a machine reboots.
+    service reserves resources or memory usage is declared, and the default boot time if a machine
+    reboots.
     """
     generated = (
         Assumption(assumption.key, assumption.value, assumption.reason)
@@ -63,6 +65,8 @@ def _list_size_assumptions(scenario: Scenario) -> Iterator[Assumption]:
         service = next((name for name, keys in reserved if key in keys), None)
         if service is not None and _uses_default(scenario, key):
             yield Assumption(f"cluster.node.{key}", value, f"{service} reserves {key}")
+        elif key == "memory" and has_memory_usage(scenario) and _uses_default(scenario, key):
+            yield Assumption("cluster.node.memory", value, "containers are killed on a full node")
         elif key == "cpus" and _has_large_cpu_limit(scenario) and _uses_default(scenario, key):
             yield Assumption(
                 "cluster.node.cpus", value, "Docker refuses a CPU limit above this number"

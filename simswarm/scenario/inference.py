@@ -2,6 +2,7 @@
 
     depends_on, host names, flows from a service ──> calls
     labels of Traefik and Caddy                  ──> through, via
+    Traefik's flags, variables and mounts        ──> resolve
     named volumes, bind mounts for data          ──> state
 
 Invariants:
@@ -17,6 +18,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import combinations
 from typing import NamedTuple
 
@@ -24,33 +26,24 @@ from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.host_names import Mention, find_host_mentions
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import Application, Call, Quorum
+from simswarm.scenario.model.applications import Application, Call, Quorum, Resolve
+from simswarm.scenario.polling import Poller, describe_inferred_polling, is_traefik_polling
+from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import KnownService, Services
-from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
-from simswarm.swarm.model.volumes import find_node_local_data
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
 """Words in a service's name or command that suggest a one-off task, such as a migration."""
-DATA_FOLDER = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
-"""Container paths where programs typically store data. Bind mounts at other paths mostly contain
-configuration or logs.
-"""
-_DATA_SERVER = re.compile(
-    "postgres(ql)?|postgis|timescaledb|pgvector|mysql(-server)?|mariadb|mongo(db)?|redis|valkey"
-    "|memcached|rabbitmq|nats|minio|elasticsearch|opensearch"
-)
-"""Images of data stores, which serve requests without calling other services."""
-_WEB_SERVERS = ("nginx", "nginxinc/nginx-unprivileged", "httpd", "caddy", "traefik")
-"""Web server images, by full repository name: a user's `shop/nginx` may contain an application."""
 
 Graph = dict[str, list[str]]
 """A call graph: maps each service to the services that it calls."""
 
 
-class InferenceResult(NamedTuple):
+@dataclass(frozen=True)
+class InferenceResult:
     """A scenario's applications and flows, completed by inference."""
 
     applications: Mapping[str, Application]
@@ -70,6 +63,8 @@ class InferenceResult(NamedTuple):
     """Recommended values for well-known proxies. A run doesn't use them, because the proxy's
     configuration is unknown; `init` writes them into the scenario.
     """
+    services: Services = field(compare=False)
+    """The index of the scenario's services."""
 
     @property
     def has_dependencies(self) -> bool:
@@ -78,6 +73,13 @@ class InferenceResult(NamedTuple):
             application.calls or application.needs for application in self.applications.values()
         )
         return calls or any(flow.through for flow in self.flows)
+
+    def find_poller(self, service: str) -> Poller | None:
+        """Return a service's inputs for polling, or None if the service uses DNS."""
+        resolve = self.applications.get(service, Application()).resolve
+        if resolve is None or not resolve.is_polling:
+            return None
+        return Poller(self.services.by_name[service], resolve, self.services.socket_proxies)
 
 
 class _CallEvidence(NamedTuple):
@@ -127,10 +129,10 @@ def find_used_hosts(
     `REDIS_HOST`, or nginx a client of a database on another network. A database that nginx can
     reach stays a dependency, because dropping a real dependency would give a wrong PASS.
     """
-    image = repository(spec.task.container.image)
+    image = find_known_image(spec.task.container.image)
     for mention in find_service_references(spec, services):
         is_implausible = _is_data_server(spec) or (
-            image in _WEB_SERVERS
+            image.is_web_server
             and all(
                 _is_data_server(callee.spec) and not caller.shares_network(callee)
                 for callee in services.find_by_name_or_alias(mention.host)
@@ -141,8 +143,7 @@ def find_used_hosts(
 
 
 def _is_data_server(spec: ServiceSpec) -> bool:
-    name = repository(spec.task.container.image).rpartition("/")[2]
-    return _DATA_SERVER.fullmatch(name) is not None
+    return find_known_image(spec.task.container.image).calls_nothing
 
 
 def _is_variable_shared(variable: str, spec: ServiceSpec, services: Services) -> bool:
@@ -207,11 +208,14 @@ class _ApplicationInferrer:
         if self._scenario.traffic or self._scenario.applications:
             self._add_calls()
             for service in self._services:
-                self._recommend_proxy_resolve_mode(service)
+                self._infer_resolve_mode(service)
         for service in self._services:
             self._infer_persistent_state(service)
+            self._infer_container_state(service)
         flows, assumptions = tuple(self._flows), tuple(self._assumptions)
-        return InferenceResult(self._applications, flows, assumptions, tuple(self._advice))
+        return InferenceResult(
+            self._applications, flows, assumptions, tuple(self._advice), self._services
+        )
 
     def _get_application(self, service: KnownService) -> Application:
         return self._applications.get(service.name) or Application()
@@ -268,11 +272,9 @@ class _ApplicationInferrer:
         self._assumptions.append(Assumption(f"{path}.through", proxy.name, reason))
         return proxy
 
-    def _recommend_proxy_resolve_mode(self, service: KnownService) -> None:
-        """Recommend a `resolve` setting if the service is a Traefik or nginx proxy."""
+    def _infer_resolve_mode(self, service: KnownService) -> None:
+        """Infer that Traefik polls, and recommend `resolve: once` for nginx."""
         application = self._get_application(service)
-        if application.resolve is not None:
-            return
         behind = self._backends.get(service.name, [])
         called = [
             callee
@@ -280,16 +282,22 @@ class _ApplicationInferrer:
             for name in call.names
             for callee in self._services.resolve_from_caller(name, service)
         ]
+        resolve, program = application.resolve, proxies.detect_proxy_program(service)
         routed = [
-            callee for callee in (*behind, *called) if proxies.find_routing_label(service, callee)
+            *behind,
+            *(callee for callee in called if proxies.find_routing_label(service, callee)),
         ]
-        if routed and proxies.detect_proxy_program(service) == "traefik":
-            if not all(map(proxies.uses_virtual_ip, routed)):
-                interval = format_duration(proxies.get_refresh_interval(service))
-                self._record_resolve_advice(service, interval, "Traefik polls the list of tasks")
+        if resolve is None and program == "traefik" and is_traefik_polling(service, routed):
+            resolve = Resolve()
+            self._update_application(service, "resolve", resolve)
+        if resolve is not None and resolve.is_polling:
+            poller = Poller(service, resolve, self._services.socket_proxies)
+            if assumption := describe_inferred_polling(poller, routed):
+                self._assumptions.append(assumption)
         elif (
-            behind
-            and proxies.detect_proxy_program(service) == "nginx"
+            resolve is None
+            and behind
+            and program == "nginx"
             and self._survives_unresolved_names(service)
         ):
             self._record_resolve_advice(service, "once", "nginx resolves names at startup")
@@ -524,18 +532,35 @@ class _ApplicationInferrer:
                         self._update_application(member, "state", state)
 
     def _infer_persistent_state(self, service: KnownService) -> None:
-        mounts = [
-            mount
-            for spec in service.versions
-            for mount in spec.task.container.mounts
-            if mount.source and not mount.read_only
-        ]
         places = [
-            f"volume {mount.source}" for mount in mounts if mount.kind in ("volume", "cluster")
+            directory.location
+            for spec in service.versions
+            if spec.task.container.mounts
+            for directory in find_service_data(
+                service.name, spec.task.container, self._scenario
+            ).persistent
         ]
-        for_data = [mount for mount in mounts if DATA_FOLDER.search(mount.target)]
-        places += [f"folder {folder}" for folder in find_node_local_data(for_data).folders]
         if places and self._get_application(service).state is None:
             self._record_inferred_setting(
-                service, "state", "volume", "volume", f"it writes to the {places[0]}"
+                service, "state", "volume", "volume", f"it writes to {places[0]}"
             )
+
+    def _infer_container_state(self, service: KnownService) -> None:
+        """Mark a known database as stateful if it stores its data in the container's own files."""
+        if self._get_application(service).state is not None:
+            return
+        for spec in service.versions:
+            data = find_service_data(service.name, spec.task.container, self._scenario)
+            paths = [
+                directory.path
+                for directory in data.directories
+                if directory.location.mount is None or directory.location.mount.kind == "volume"
+            ]
+            if paths and data.image.holds in ("database", "store") and not data.is_in_memory:
+                self._update_application(service, "state", "volume")
+                # Such data doesn't outlive its container, so only a full disk makes this matter.
+                if any(event.disk and event.disk.full for event in self._scenario.events):
+                    key = f"applications.{service.name}.state"
+                    reason = f"its image writes to {paths[0]}, which is on the node's disk"
+                    self._assumptions.append(Assumption(key, "volume", reason))
+                return

@@ -18,9 +18,12 @@ import re
 
 from simswarm.scenario.host_names import hash_host_names
 from simswarm.swarm.model.secrets_configs import fingerprint
+from simswarm.worlds.sim.machine.known_images import is_data_variable
 
 _ANALYZED = re.compile(
-    r"PGDATA=/.*|(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
+    r"(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
+    r"|(?i:TRAEFIK_PROVIDERS_(SWARM|DOCKER)"
+    r"((_SWARMMODE|_EXPOSEDBYDEFAULT)?=(true|false)|_(NETWORK|CONSTRAINTS)=.*|_ENDPOINT=[^@]*))"
 )
 """Environment variables of well-known images that are never secret, and are not redacted."""
 
@@ -34,6 +37,8 @@ def redact(name: str, value: bytes, *, prefix: str = "") -> str:
         prefix: A string to put before the fingerprint.
     """
     text = value.decode(errors="replace")
+    if text.startswith("/") and is_data_variable(name):
+        return text
     if _ANALYZED.fullmatch(f"{name}={text}"):
         return text
     return prefix + fingerprint(value) + hash_host_names(name, text)

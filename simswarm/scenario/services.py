@@ -6,7 +6,7 @@ that network as soon as any service depends on another.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -18,6 +18,7 @@ from simswarm.docker.compose.stacks import DEFAULT_NETWORK, StackName, add_stack
 from simswarm.docker.errors import Refusal
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
 from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec
@@ -42,6 +43,10 @@ class KnownService:
     """Maps each dependency of the initial spec to the key that declares it: `depends_on` or
     `links`.
     """
+    configs: dict[str, bytes] = field(default_factory=dict)
+    """The content of the configs that its stack files declare, by name."""
+    origin: tuple[Config, str] | None = None
+    """The stack file that declares the initial spec, and the service's key in that file."""
 
     @property
     def spec(self) -> ServiceSpec:
@@ -72,9 +77,14 @@ class KnownService:
 class Services:
     """An index of a scenario's services: the initial services, then those that events create."""
 
-    def __init__(self, scenario: Scenario) -> None:
+    def __init__(self, scenario: Scenario | Stack) -> None:
         self.by_name: dict[str, KnownService] = {}
         self._by_alias: dict[str, list[KnownService]] = {}
+        self.stack_networks: set[str] = set()
+        """The networks whose real names would begin with the name of a stack that has none here."""
+        if isinstance(scenario, Stack):
+            self._add_stack(scenario, None, 0)
+            return
         for stack in scenario.stack:
             self._add_stack(stack, None, 0)
         for number, event in enumerate(scenario.events, 1):
@@ -87,6 +97,29 @@ class Services:
     def aliases(self) -> list[str]:
         """All names and aliases, in lower case."""
         return list(self._by_alias)
+
+    @property
+    def socket_proxies(self) -> set[str]:
+        """The lowercase names and aliases of the services that mount the Docker socket."""
+        return {
+            alias
+            for alias, services in self._by_alias.items()
+            if any(mounts_docker_socket(service.spec.task.container) for service in services)
+        }
+
+    def match_network(self, wanted: str, networks: Collection[str]) -> str | None:
+        """Return the network that a proxy's setting names, or None if it names none of them.
+
+        The setting `shop_front` also names the network `front` of a stack without a name.
+        """
+        if wanted in networks:
+            return wanted
+        if any(wanted in service.names for service in self):
+            return None
+        matches = [
+            name for name in networks if name in self.stack_networks and wanted.endswith(f"_{name}")
+        ]
+        return max(matches, key=len, default=None)
 
     def find_by_name_or_alias(self, name: str) -> list[KnownService]:
         """Return the services with the given name, alias or `tasks.NAME` name, on any network."""
@@ -124,6 +157,14 @@ class Services:
                             self._add_service_version(apply_service_change(last, change), number)
 
     def _add_stack(self, stack: Stack, prefix: StackName, number: int) -> None:
+        if prefix is None:
+            declared = {DEFAULT_NETWORK: NetworkConfig(), **dict(stack.config.networks)}
+            self.stack_networks.update(key for key in declared if not declared[key].name)
+        configs = {
+            name: file.data
+            for key, file in stack.config.configs
+            for name in (file.name or key, file.name or add_stack_prefix(prefix, key))
+        }
         for config, spec in zip(stack.config.services, stack.services, strict=False):
             task = replace(
                 spec.task, networks=tuple(_list_network_references(stack.config, config, prefix))
@@ -131,7 +172,9 @@ class Services:
             service = self._add_service_version(
                 replace(spec, name=add_stack_prefix(prefix, spec.name), task=task), number
             )
+            service.configs = configs | service.configs
             if len(service.versions) == 1:
+                service.origin = stack.config, spec.name
                 service.depends_on = dict(_list_declared_dependencies(config))
 
     def _add_service_version(self, spec: ServiceSpec, number: int) -> KnownService:
@@ -165,17 +208,20 @@ def _list_declared_dependencies(service: ServiceConfig) -> Iterator[tuple[str, s
 
 
 def _apply_update(spec: ServiceSpec, update: actions.Update) -> ServiceSpec:
-    """Apply the parts of an update that affect inference: image, command, variables and labels."""
+    """Apply an update's image, command, variables, labels and memory limit."""
     old = spec.task.container
-    kept = [entry for entry in old.env if entry.partition("=")[0] not in update.env]
+    env, added_labels = update.env or {}, update.labels or {}
+    kept = [entry for entry in old.env if entry.partition("=")[0] not in env]
     container = replace(
         old,
         image=update.image or old.image,
         args=update.command or old.args,
-        env=(*kept, *(f"{name}={value}" for name, value in update.env.items())),
+        env=(*kept, *(f"{name}={value}" for name, value in env.items())),
     )
     task = replace(spec.task, container=container)
-    return replace(spec, task=task, labels=labels({**dict(spec.labels), **update.labels}))
+    if update.limits is not None and update.limits.memory is not None:
+        task = replace(task, limits=replace(task.limits, memory_bytes=update.limits.memory))
+    return replace(spec, task=task, labels=labels({**dict(spec.labels), **added_labels}))
 
 
 def list_services_deployed_by_events(scenario: Scenario) -> list[ServiceSpec]:

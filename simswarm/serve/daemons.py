@@ -354,6 +354,8 @@ class Engines:
                 daemon.report("start", state, at)
             case "kill" | "die":
                 is_stop = state.sigterm_at is not None
+                if state.is_oom_killed:
+                    daemon.report("oom", state, at)
                 if state.sigterm_at is not None and not container.is_signalled:
                     daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
                 container.is_signalled = True

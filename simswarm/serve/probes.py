@@ -1,8 +1,9 @@
 """Reconstruct individual health check probes for `docker inspect` and `docker events`.
 
-The simulation only computes when a container becomes healthy or unhealthy. The probes are derived
-from these times on demand, and have zero duration. A health check that is defined only in the image
-produces no probes, because its command and interval are unknown.
+Usually the simulation only computes when a container becomes healthy or unhealthy, and the probes
+are derived from these times on demand. Probes that were simulated one by one keep their results.
+All probes have zero duration. A health check that is defined only in the image produces no probes,
+because its command and interval are unknown.
 
 Source: moby daemon/health.go.
 """
@@ -13,11 +14,12 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simswarm.swarm.base.time import Instant
+from simswarm.docker.units import format_go_duration
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.model.versions import Rules
 from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.worlds.sim.machine.containers import Container
-from simswarm.worlds.sim.machine.health import get_probe_intervals
+from simswarm.worlds.sim.machine.health import CHECK_TIMEOUT, get_probe_intervals
 from simswarm.worlds.sim.machine.shell import Shell, run_to_completion
 
 MAX_LOG_ENTRIES = 5
@@ -51,8 +53,12 @@ class ProbeHistory:
         if check.test[0] == "CMD-SHELL":
             command = ("/bin/sh", "-c", *command)
         interval, start_interval = get_probe_intervals(check, rules)
-        at, end = self.log[-1].at if self.log else started, container.ended or now
         new, outcome = deque[HealthProbe](maxlen=HISTORY_LIMIT // 3), None
+        if container.probes is not None:
+            new += self._copy_simulated_probes(container, command, check.timeout or CHECK_TIMEOUT)
+            if container.unhealthy_at is None:
+                return list(new)
+        at, end = self.log[-1].at if self.log else started, container.ended or now
         while True:
             remaining = started + check.start_period - at
             if remaining > 0 and not _is_healthy_at(container, at):
@@ -77,6 +83,23 @@ class ProbeHistory:
                     container, HealthProbe(at, command, *outcome), started + check.start_period
                 )
             )
+
+    def _copy_simulated_probes(
+        self, container: Container, command: tuple[str, ...], timeout: Duration
+    ) -> list[HealthProbe]:
+        """Log and return the container's simulated probes that aren't in the log yet."""
+        new = []
+        for result in container.probes or ():
+            if self.log and result.at <= self.log[-1].at:
+                continue
+            exit_code, output = int(not result.has_passed), ""
+            if result.has_timed_out:
+                exit_code = -1
+                output = f"Health check exceeded timeout ({format_go_duration(timeout)})"
+            new.append(HealthProbe(result.at, command, exit_code, output))
+            self.failing_streak = result.failing_streak
+        self.log += new
+        return new
 
     def _record_probe(
         self, container: Container, probe: HealthProbe, start_period_end: Instant

@@ -146,6 +146,8 @@ class ScenarioItem(pytest.Item):
 
 def _describe_failures(run: Run) -> Iterator[str]:
     """Yield a line for each failed or undecided check of a run, followed by its assumptions."""
+    from simswarm.check.invariant import describe_stopped_checkers
+
     for expectation in run.expectations:
         if expectation.verdict != "pass":
             where = f"  (line {expectation.line})" if expectation.line else ""
@@ -156,8 +158,8 @@ def _describe_failures(run: Run) -> Iterator[str]:
     for invariant in run.invariants:
         for violation in invariant.violations:
             yield f"fail  {invariant.name}: {violation}"
-        if invariant.stopped:
-            yield f"undecided  {invariant.name}: its checker stopped ({invariant.stopped})"
+    for line in describe_stopped_checkers((item.name, item.stopped) for item in run.invariants):
+        yield f"undecided  {line}"
     if run.why_undecided:
         yield f"undecided  {run.why_undecided}"
     if run.recorded_digest is not None and run.misses_recorded_digest:

@@ -123,3 +123,16 @@ def test_plots_name_an_event_by_its_id():
         json.loads(record.line()) for record in simswarm.run(f"{SMALL}events: [{event}]").records
     ]
     assert build_event_labels(records) == [(1.0, "release: stack deploy")]
+
+
+def test_invariants_that_stopped_for_the_same_reason_share_one_line(monkeypatch):
+    events = "[{at: 1s, docker: swarm leave --force}, {at: 5s, docker: --host m1 swarm init}]"
+    result = simswarm.run(f"{SMALL.replace('2s', '10s')}events: {events}")
+    stopped = sum("stopped" in invariant for invariant in result.result["invariants"])
+    line = f"{stopped} invariants: their checkers stopped (m1 has created a second swarm)"
+    lines = []
+    monkeypatch.setattr(show, "print_text", lambda text, style="": lines.append(text))
+    show.print_checks(result)
+    assert stopped > 10
+    assert lines == [f"  UNDECIDED  {line}"]
+    assert line in result.view()._repr_html_()

@@ -159,19 +159,6 @@ def test_changes_have_the_times_at_which_docker_wrote_them():
     assert history.follow(snapshot) == []
 
 
-def test_the_volumes_of_a_task_are_recorded_once_and_before_it_runs():
-    history, found = History(Directory({})), []
-    for version, state in enumerate((TaskState.RUNNING, TaskState.FAILED), 20):
-        item = task(state, version * SECOND) | {"Version": {"Index": version}}
-        mount = {"Type": "volume", "Source": "on-{{.Node.Hostname}}", "Target": "/data"}
-        item["Spec"]["ContainerSpec"]["Mounts"] = [mount]
-        for commit in history.follow(Snapshot([item], [service()], [node()])):
-            found += [(commit.at, dict(one)) for kind, one in commit.records if kind == "task.data"]
-    ((at, fields),) = found
-    assert at <= 3 * SECOND
-    assert fields["volumes"] == ("on-w1",)
-
-
 def test_a_task_waits_for_the_name_of_its_node():
     tasks = [task(TaskState.RUNNING, 5 * SECOND)]
     state = committed(

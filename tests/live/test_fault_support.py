@@ -29,6 +29,8 @@ def codes(text: str) -> tuple[str, ...]:
         ("patch: w1", ("", "", "E401")),
         ("slow: {target: w1, service_time: 1ms}", ("E401",) * 3),
         ("disk: {target: w1, full: true}", ("E401",) * 3),
+        ("memory: {target: w1, used: 1g}", ("E401",) * 3),
+        ("image: {'web:1': {memory: 1g}}", ("E402", "E402", "E402 E401")),
         ("clock: {target: w1, jump: 1h}", ("E401",) * 3),
         ("partition: {groups: [w1], only: gossip}", ("", "", "E401")),
         ("link: {latency: 1s, loss: 5%, duplicate: 1%, reorder: 1%}", ("", "", "")),
@@ -53,3 +55,7 @@ def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_apply(action, expe
 )
 def test_each_kind_of_swarm_refuses_the_settings_that_it_cannot_apply(cluster, expected):
     assert codes(f"cluster: {{{cluster}}}") == expected
+
+
+def test_each_kind_of_swarm_refuses_the_memory_usage_of_an_image():
+    assert codes("images: {'web:1': {memory: 1g}}") == ("E402",) * 3

@@ -58,14 +58,14 @@ def test_every_move_away_from_a_volume_is_reported_and_the_return_too():
 
 
 @pytest.mark.parametrize(
-    "volumes", ["shared:/data", "/var/run/docker.sock:/d.sock", "/srv:/srv:ro"]
+    "volumes", ["shared:/var/lib/postgresql/data", "/var/run/docker.sock:/d.sock", "/srv:/srv:ro"]
 )
 def test_nothing_is_reported_of_storage_that_holds_no_data_of_a_node(volumes):
     assert left(volumes) == ([], [])
 
 
 def test_a_directory_of_the_node_is_another_directory_after_a_move():
-    away, _ = left("/srv/db:/data")[0]
+    away, _ = left("/srv/db:/var/lib/postgresql/data")[0]
     there, here = away["left_on"][0], away["node"]
     assert away["message"] == (
         f"db has moved to {here}; it now mounts /srv/db on {here} instead of {there}"
@@ -83,22 +83,14 @@ def test_a_volume_without_a_name_is_reported_once_for_a_service():
 
 
 def starts(*nodes: str, replicas: int = 1, **data) -> list[str]:
-    """Messages about tasks of one slot that start on these nodes, one after the other.
-
-    On a node with a `!` the container is created, but doesn't start.
-    """
+    """Messages about tasks of one slot that start on these nodes, one after the other."""
     finder, found = LeftBehindDataFinder(), []
     shape = {"service": "db", "mode": "replicated", "replicas": replicas}
     finder.on_record(create_trace_record(0, "m1", "service.spec", tuple(shape.items())))
     for number, node in enumerate(nodes):
         task = {"task": f"t{number}", "service": "db", "slot": 2}
         mounted = tuple((task | data).items())
-        assert finder.on_record(create_trace_record(number, node, "task.data", mounted)) is None
-        if not node.endswith("!"):
-            started = tuple((task | {"action": "start"}).items())
-            found.append(
-                finder.on_record(create_trace_record(number, node, "engine.container", started))
-            )
+        found.append(finder.on_record(create_trace_record(number, node, "task.data", mounted)))
     return [one.message for one in found if one is not None]
 
 
@@ -111,9 +103,8 @@ def test_all_nodes_with_data_are_named():
 
 
 def test_a_container_that_never_started_leaves_no_data():
-    assert starts("w1!", "w2", volumes=("data",)) == []
-    moved = ["db has moved to w3; its volume data is on w1"]
-    assert starts("w1", "w2!", "w3", volumes=("data",)) == moved
+    text = DRAINED_TWICE % "pg:/var/lib/postgresql/data" + "images: {postgres:16: {start: fail}}"
+    assert simswarm.run(text, until="60s").result["data_left_behind"] == []
 
 
 @pytest.mark.parametrize(

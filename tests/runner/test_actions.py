@@ -57,6 +57,7 @@ EXAMPLES = {
     "raft": "{do: campaign, target: m1}",
     "heal": "TARGET",
     "disk": "{target: TARGET, slow: 1ms}",
+    "memory": "{target: TARGET, used: 1g}",
     "clock": "{target: TARGET, jump: 1s}",
     "image": "{'web:1': {start: fail}}",
     "push": "{'web:1': {}}",

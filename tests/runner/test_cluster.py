@@ -138,3 +138,18 @@ events:
 until: 28s
 """)
     assert list(run.result["services"]) == ["web"]
+
+
+def test_an_action_with_for_is_undone():
+    swarm = Cluster(3, 1)
+    swarm.act(pause="w1", **{"for": "40s"})
+    swarm.advance("39s")
+    assert swarm.nodes["w1"]["status"] == "down"
+    swarm.advance("20s")
+    assert swarm.nodes["w1"]["status"] == "ready"
+
+
+@pytest.mark.parametrize("trigger", ["at", "after", "every", "when"])
+def test_an_action_with_a_trigger_is_refused(trigger):
+    with pytest.raises(InvalidSpec, match=f"can't take the trigger '{trigger}'"):
+        Cluster(1, 0).act(crash="m1", **{trigger: "5s"})

@@ -13,7 +13,7 @@ cluster: {managers: 1, workers: 2, existing: {volumes: {%(existing)s}}}
 stack:
   services:
     db:
-      image: postgres:16
+      image: shop/db:1
       volumes: [%(volumes)s]
       deploy: {mode: %(mode)s, placement: {constraints: [%(where)s]}}
   volumes: {pg: , shared: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: /db}}}

@@ -13,6 +13,7 @@ from simswarm.runner.node_faults import MachineFaults
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model.actions import ClockFault, DiskFault, Slow
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.worlds.sim.machine import preallocation
 from simswarm.worlds.sim.machine.disk import DiskFault as Bad
 
 HEAD = "simswarm: 1\nname: x\ncluster: {managers: 3, workers: 1}\nuntil: 60s\n"
@@ -39,6 +40,13 @@ BACK = "m2 is back, now follower"
 # ── disks ────────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.fixture
+def used_up_log(monkeypatch):
+    """Leave a manager no preallocated space, so that a full disk fails its next write."""
+    monkeypatch.setattr(preallocation, "LOG_FILE_BYTES", 1)
+
+
+@pytest.mark.usefixtures("used_up_log")
 @pytest.mark.parametrize(
     ("bad", "words", "reason"),
     [
@@ -56,6 +64,7 @@ def test_a_node_whose_disk_refuses_writes_stops_and_boots_when_that_is_over(bad,
     assert told.index(BACK) > told.index("disk of m2 is healthy")
 
 
+@pytest.mark.usefixtures("used_up_log")
 def test_a_node_boots_only_when_no_fault_of_its_disk_is_left():
     told = story_of(
         "at: 5s, disk: {target: m2, full: true}, for: 10s",

@@ -254,9 +254,8 @@ def test_labels_imply_the_proxy(to: str) -> None:
     scenario = scenario_of(services, traffic=flow(to))
     assert assumed(scenario) == {
         "traffic.0.through": "proxy",
-        "applications.proxy.resolve": "always",
+        "applications.proxy.resolve": "15s",
     }
-    assert [one.value for one in infer_applications(scenario).advice] == ["15s"]
     assert infer_applications(scenario).flows[0].through == "proxy"
 
 
@@ -285,9 +284,8 @@ def test_a_proxy_that_is_asked_directly_calls_what_it_routes_to() -> None:
     scenario = scenario_of({"proxy": proxy, "web": ROUTED, "db": DB}, traffic=flow("proxy"))
     assert assumed(scenario) == {
         "applications.proxy.calls": "[web]",
-        "applications.proxy.resolve": "always",
+        "applications.proxy.resolve": "{every: 5s, network: any, asks: managers}",
     }
-    assert [one.value for one in infer_applications(scenario).advice] == ["5s"]
 
 
 def test_a_proxy_with_ports_in_host_mode_is_entered_by_them_also_after_locking() -> None:
@@ -312,7 +310,7 @@ def test_resolve_once_is_advised_for_nginx_if_it_restarts_until_it_can_resolve(
 
 
 def test_writing_to_a_named_volume_is_state() -> None:
-    mounts = {"db": "data:/d", "reader": "data:/d:ro", "cache": "/d", "web": "/srv:/d"}
+    mounts = {"db": "data:/d", "reader": "data:/d:ro", "cache": "/d", "web": "/srv:/tmp"}
     services = {name: DB | {"volumes": [mount]} for name, mount in mounts.items()}
     assert assumed(scenario_of(services, traffic=[])) == {"applications.db.state": "volume"}
     assert assumed(scenario_of(services, applications={"db": {"state": "none"}})) == {}
@@ -324,6 +322,7 @@ def test_writing_to_a_named_volume_is_state() -> None:
         ("/srv/pg:/var/lib/postgresql/data", True),
         ("/srv/my:/var/lib/mysql", True),
         ("/srv/mongo:/data/db", True),
+        ("/srv/up:/var/www/uploads", True),
         ("/srv/pg:/var/lib/postgresql/data:ro", False),
         ("/srv/nginx.conf:/etc/nginx/nginx.conf", False),
         ("/srv/logs:/var/log/app", False),

@@ -1,6 +1,6 @@
-"""A test bed: a manager and a worker of a real swarm on one machine, each in its own namespaces.
+"""A test bed: a manager and workers of a real swarm on one machine, each in its own namespaces.
 
-    node-1, node-2      own network, mounts, host name and processes; 198.18.0.11 and 12
+    node-1, node-2, …   own network, mounts, host name and processes; 198.18.0.11, 12, …
     lab0                the bridge that connects them
 
 Unlike the hosts of a live run, they have an ordinary link, which `tc` can shape. If a host's first
@@ -40,6 +40,7 @@ class Host:
         self.address = f"198.18.0.{10 + number}"
         self._folder = folder / self.name
         self._socket = self._folder / "docker.sock"
+        self.url = f"unix://{self._socket}"
         self._number = number
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -54,6 +55,14 @@ class Host:
             run(f"ip -n {space} route add default via {GATEWAY}")
         run(f"ip link set {veth} master {BRIDGE} up")
 
+    def unplug(self) -> None:
+        """Disconnect the host from the bridge."""
+        run(f"ip link set lab0p{self._number} nomaster")
+
+    def unwire(self) -> None:
+        """Remove the host's network, if it exists."""
+        run(f"ip link del lab0p{self._number}; ip netns del lab{self._number}", check=False)
+
     def boot(self) -> None:
         """Start the engine with the data in its directory."""
         self._folder.mkdir(parents=True, exist_ok=True)
@@ -61,7 +70,7 @@ class Host:
         inside = (
             f"hostname {self.name} && mount -t tmpfs tmpfs /run && mkdir /run/lock /run/netns && "
             f"exec dockerd --data-root {self._folder}/data --exec-root /run/docker "
-            f"--pidfile /run/docker.pid --host unix://{self._socket} --log-level warn"
+            f"--pidfile /run/docker.pid --host {self.url} --log-level warn"
         )
         spaces = ["--mount", "--uts", "--ipc", "--pid", "--fork", "--mount-proc", "--kill-child"]
         enter = ["nsenter", f"--net=/run/netns/lab{self._number}", "unshare", *spaces]
@@ -85,8 +94,12 @@ class Host:
 
     def network_of(self, container: str) -> Path:
         """Return the network namespace of a running container."""
+        details = self.ask(f"/containers/{container}/json", 30)
+        return self.path_of(details["NetworkSettings"]["SandboxKey"])
+
+    def path_of(self, inside: str) -> Path:
+        """Return the path by which a file of the host can be reached from outside."""
         assert self._process is not None, "the host has booted"
-        inside = self.ask(f"/containers/{container}/json", 30)["NetworkSettings"]["SandboxKey"]
         return Path(f"/proc/{self._process.pid}/root{inside}")
 
     def ask(self, path: str, patience: float = 3.0) -> Any:
@@ -111,8 +124,13 @@ class Host:
         return answer
 
     def wait(self) -> None:
-        """Wait until the engine answers."""
-        for _ in range(900):
+        """Wait until the engine answers.
+
+        It is started again if it ends: on a slow machine, dockerd gives up waiting for containerd.
+        """
+        for _ in range(3000):
+            if self._process is not None and self._process.poll() is not None:
+                self.boot()
             try:
                 self.ask("/version")
             except OSError:
@@ -123,7 +141,7 @@ class Host:
 
     def docker(self, line: str) -> subprocess.CompletedProcess[str]:
         """Run a docker command on this engine."""
-        whole = f"docker --host unix://{self._socket} {line}"
+        whole = f"docker --host {self.url} {line}"
         return subprocess.run(whole, shell=True, capture_output=True, text=True, check=False)
 
     def must_run(self, line: str) -> str:
@@ -137,11 +155,11 @@ class Host:
 class TestBed:
     """All engines and their swarm."""
 
-    def __init__(self, folder: Path) -> None:
-        self.hosts = {f"node-{number}": Host(folder, number) for number in (1, 2)}
+    def __init__(self, folder: Path, size: int = 2) -> None:
+        self.hosts = {f"node-{number}": Host(folder, number) for number in range(1, size + 1)}
 
-    def up(self, images: Path) -> None:
-        """Start the engines, and load an archive of images."""
+    def up(self, images: Path | None = None) -> None:
+        """Start the engines, and load an archive of images if one is given."""
         run(f"ip link add {BRIDGE} type bridge", check=False)
         run(f"ip addr replace {GATEWAY}/24 dev {BRIDGE} && ip link set {BRIDGE} up")
         passes = f"FORWARD -i {BRIDGE} -o {BRIDGE} -j ACCEPT"
@@ -149,23 +167,24 @@ class TestBed:
         for host in self.hosts.values():
             host.wire()
             host.boot()
-        for host in self.hosts.values():
             host.wait()
-            host.must_run(f"image load --input {images}")
+            if images is not None:
+                host.must_run(f"image load --input {images}")
 
     def down(self) -> None:
         """Stop all engines and remove the network."""
-        for number, host in enumerate(self.hosts.values(), 1):
+        for host in self.hosts.values():
             host.kill()
-            run(f"ip netns del lab{number}", check=False)
+            host.unwire()
         run(f"ip link del {BRIDGE}", check=False)
 
     def form(self) -> None:
-        """Create the swarm, and wait until both nodes are ready."""
-        manager, worker = self.hosts.values()
+        """Create the swarm, and wait until all nodes are ready."""
+        manager, *workers = self.hosts.values()
         manager.must_run(f"swarm init --advertise-addr {manager.address}")
         token = manager.must_run("swarm join-token --quiet worker")
-        own = f"--advertise-addr {worker.address}"
-        worker.must_run(f"swarm join {own} --token {token} {manager.address}:2377")
-        while [node["Status"]["State"] for node in manager.ask("/nodes")] != ["ready", "ready"]:
+        for worker in workers:
+            own = f"--advertise-addr {worker.address}"
+            worker.must_run(f"swarm join {own} --token {token} {manager.address}:2377")
+        while {node["Status"]["State"] for node in manager.ask("/nodes", 30)} != {"ready"}:
             time.sleep(0.2)

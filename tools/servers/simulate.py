@@ -39,7 +39,7 @@ PUBLISHED = [{"mode": "host", "published": PORT, "target": 80}]
 
 
 @dataclass
-class _RecordingClient:
+class RecordingClient:
     """A flow's client that records every outcome, since the trace has only the failures."""
 
     client: simulated.Client
@@ -63,7 +63,7 @@ def simulate(case: Case, seed: int) -> Run:
     assert not runner.begin_failure, runner.begin_failure
     noted: dict[str, list[simulated.Outcome]] = {}
     for state in runner.simulation.traffic.flows:
-        state.client = _RecordingClient(state.client, noted.setdefault(state.name, []))
+        state.client = RecordingClient(state.client, noted.setdefault(state.name, []))
     first = list(runner.world.hosts["w1"].engine.containers.values())
     runner.play()
     origin, trace = runner.world.origin, runner.finish().trace

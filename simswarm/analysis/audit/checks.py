@@ -33,7 +33,9 @@ from simswarm.analysis.audit.experiments import (
 from simswarm.analysis.audit.observation import FAULT, Effect, Observation
 from simswarm.analysis.audit.profiles import Profile
 from simswarm.runner.results.result import Json
+from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.scenario.model.audit import Check
+from simswarm.scenario.shared_directories import find_directory_shared_by_replicas
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
@@ -184,8 +186,9 @@ class WeaknessDetector:
             )
         if effect.has_lost_data and not storage.is_volume_missing:
             yield self._report_data_loss(profile)
-        has_files = storage.is_store and storage.is_writable and profile.may_hold_state
-        if has_files and is_deploy and effect.peak_tasks > profile.tasks == 1:
+        if is_deploy and (weakness := self._check_shared_directory(profile)):
+            yield weakness
+        elif storage.is_exclusive and is_deploy and effect.peak_tasks > profile.tasks == 1:
             yield Weakness(
                 "two-writers",
                 f"a deploy runs two tasks of {name} at once, which can damage its data",
@@ -193,6 +196,24 @@ class WeaknessDetector:
                 _UPDATE,
                 expectation={"always": f"services['{name}'].healthy <= 1"},
             )
+
+    def _check_shared_directory(self, profile: Profile) -> Weakness | None:
+        """Return a weakness if the replicas of a server always share one data directory."""
+        must_share_node = (
+            profile.tasks > len(profile.nodes) and get_max_tasks_per_node(profile.spec) != 1
+        )
+        directory = find_directory_shared_by_replicas(
+            profile.spec, profile.storage.data, must_share_node=must_share_node
+        )
+        if directory is None or profile.tasks < 2:
+            return None
+        return Weakness(
+            "two-writers",
+            f"several tasks of {profile.name} write to {directory.location}, which can damage it",
+            "each replica runs its own server on the same files",
+            ("volumes",),
+            expectation={"data_kept": {"service": profile.name}},
+        )
 
     def _report_data_loss(self, profile: Profile) -> Weakness:
         name, data = profile.name, profile.storage.local

@@ -23,6 +23,7 @@ from simswarm.swarm.base.values import label
 from simswarm.swarm.model.image_names import is_same_image, repository
 from simswarm.swarm.model.specs import Resources, RestartCondition, UpdateConfig, UpdateOrder
 from simswarm.worlds.sim.machine.images import find_matching_image_name
+from simswarm.worlds.sim.machine.known_images import find_known_versions
 
 REBOOT: Duration = MINUTE
 """The time for which a node is offline during rolling maintenance."""
@@ -360,7 +361,7 @@ class Setup:
             "applications": self._build_route_applications(route.applications if route else None),
             "traffic": [route.flow] if route else [],
             "events": [*self.audit_input.node_states, *self._build_events(experiment)],
-            "audit": None,
+            "audit": {"shared": list(shared)} if (shared := audit_input.settings.shared) else None,
         }
         # An empty `cluster` stays, because without the key the loader would enlarge the cluster.
         return {key: value for key, value in (data | parts).items() if value or key == "cluster"}
@@ -413,6 +414,10 @@ class Setup:
 
     def _build_release_image(self, release: Release, images: Mapping[str, Json]) -> Json:
         keys = dict(images.get(self._get_image_key(release.service), {}))
+        facts = self.profiles[release.service].storage.data.image
+        if len(find_known_versions(self._format_release_image_name(release))) > 1:
+            # The release's tag has no version, from which the data directories would follow.
+            keys |= {"data": list(facts.data), "volumes": list(facts.volumes)}
         listen = release.listen and format_duration(release.listen)
         if release.kind == "broken":
             listen, keys["exit"] = (

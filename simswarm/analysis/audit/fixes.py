@@ -185,6 +185,8 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
             return _propose_release_fix(
                 setup, profile, rolls_back=finding.check == "broken-release"
             )
+        case "two-writers" if profile.tasks > 1:
+            return Proposal("run one replica, or give each replica its own volume")
         case "two-writers":
             return Proposal("order: stop-first", _STOP_FIRST)
         case "never-restarted":

@@ -13,6 +13,7 @@ from simswarm.scenario.inference import ONE_SHOT, find_service_references
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import MINUTE
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
+from simswarm.worlds.sim.machine.known_images import load_known_images
 
 _PERIODIC = 10 * MINUTE
 """The minimum restart delay at which a service is treated as a periodic job."""
@@ -21,12 +22,11 @@ _ONE_OFF_KEYWORDS = re.compile(
 )
 """Keywords that mark a one-off command, even if its service publishes a port."""
 _SERVER_COMMAND = re.compile(
-    # These names count only as the program: in `createdb postgres`, one is an argument.
-    r"^(exec |\S*entrypoint\S* )*(\S*/)?"
-    r"(postgres|mysqld|mariadbd|mongod|etcd|memcached|nginx|httpd|haproxy|php-fpm)(\s|$)"
-    r"|(^|[\s/])(g?unicorn|uvicorn|uwsgi|daphne|puma|serve|(\w+-|run)?server(\.\w+)?|start)(\s|$)"
+    r"(^|[\s/])(g?unicorn|uvicorn|uwsgi|daphne|puma|php-fpm)(\s|$)"
+    r"|(^|[\s/])(serve|(\w+-|run)?server(\.\w+)?|start)(\s|$)"
     r"|(^|[\s/])(worker(\.\w+)?|sidekiq|queue:work)(\s|$)"
 )
+_PROGRAM = re.compile(r"(?:exec |\S*entrypoint\S* )*(?:\S*/)?(\S*)")
 _ONE_OFF_FLAGS = re.compile(
     r"(^|\s)--(initialize(-insecure)?|repair|(run-)?once|version|burst|stop-when-empty)(\s|$)"
     r"|nginx -t"
@@ -47,7 +47,19 @@ def runs_server_command(service: KnownService) -> bool:
     command = re.sub(r"\bcelery (-A|--app)[ =]\S+", "celery", command)
     # Only the words before the first flag name the program: not so in `psql -U postgres`.
     program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
-    return _SERVER_COMMAND.search(program) is not None and not _ONE_OFF_KEYWORDS.search(program)
+    is_server = _SERVER_COMMAND.search(program) is not None or _starts_known_server(program)
+    return is_server and not _ONE_OFF_KEYWORDS.search(program)
+
+
+def _starts_known_server(command: str) -> bool:
+    # A server's name counts only as the program: in `createdb postgres`, it is an argument.
+    name = _PROGRAM.sub(r"\1", command, count=1).partition(" ")[0]
+    # The commands of applications, such as `node` or `run.sh`, are too common to identify a server.
+    return not name.endswith(".sh") and any(
+        name in image.server
+        for image in load_known_images()
+        if image.calls_nothing or image.holds in ("database", "nothing")
+    )
 
 
 def may_run_once(

@@ -13,6 +13,7 @@ from simswarm.analysis.audit.evidence import (
     find_pending_reason,
 )
 from simswarm.analysis.work_limit import check_work_limit, describe_time_limit
+from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.dependencies import find_broken_dependency
@@ -271,10 +272,14 @@ class _Observer:
         if requests.failed((None, fault_at - SECOND)):
             self._incomplete_reason = "requests failed before the fault was injected"
         seconds_each = sum(flow.rate.interval for flow in runner.scenario.traffic) / SECOND
+        without_data = {
+            checker.check.service
+            for checker in runner.simulation.expectations.checkers
+            if isinstance(checker, DataKeptChecker) and checker.losses
+        }
         effects = {}
         for name in () if missing else self._job.services:
             service, up = view.committed.services_by_name[name], outcomes[f"{name} is up"].measured
-            data = outcomes.get(f"{name} keeps its data")
             is_member = bool(find_quorum_services(view, name))
             effects[name] = Effect(
                 down=self._without_quorum[name] * STEP / SECOND if is_member else float(up or 0),
@@ -282,7 +287,7 @@ class _Observer:
                 failing=requests.failed(WHOLE_RUN) * seconds_each,
                 is_failing=requests.failed((runner.end - CRASH_LOOP_TIME, None)) > 0
                 and self._has_broken_task(),
-                has_lost_data=data is not None and data.verdict == "fail",
+                has_lost_data=name in without_data,
                 peak_tasks=self._most_tasks[name],
                 shortage=short[name][1] if name in short else unready.get(name, ""),
                 pending=find_pending_reason(view, name),

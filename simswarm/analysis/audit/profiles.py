@@ -16,12 +16,13 @@ from simswarm.analysis.audit.lifetime import (
     may_run_once,
     runs_server_command,
 )
-from simswarm.analysis.audit.storage import Storage, has_stateless_image, infer_storage
+from simswarm.analysis.audit.storage import Storage, infer_storage
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
 from simswarm.scenario.first_scenario import list_entry_flows
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.inference import (
+    InferenceResult,
     find_flow_targets,
     find_service_references,
     infer_applications,
@@ -31,6 +32,7 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.traefik.backends import Discovered
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
@@ -40,14 +42,9 @@ from simswarm.swarm.model.specs import (
     get_desired_task_count,
 )
 from simswarm.worlds.sim.machine.health import predict_first_health_result
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
-_QUORUM = re.compile("etcd|(cp-)?zookeeper|consul|cockroach|rqlite")
 _NAMES_NODE = re.compile(r"node\.(hostname|id)\s*==", re.IGNORECASE)
-_TOOL = re.compile(
-    "grafana|portainer|visualizer|adminer|phpmyadmin|pgadmin|kibana|prometheus|alertmanager"
-    "|cadvisor|exporter|swarmpit|dozzle|mailhog|flower|unsee"
-)
-"""Image names of admin and monitoring tools, which serve operators rather than clients."""
 MAX_REPLICAS = 100
 MAX_FIRST_PROBE = 10 * MINUTE
 """The longest wait for a first health check that is audited. Every experiment incurs this wait."""
@@ -63,6 +60,8 @@ class Route:
     """The services that a request passes through, ending with the destination."""
     applications: Mapping[str, Json]
     """The `applications` settings that restrict requests to this path."""
+    is_idealized: bool = False
+    """True if the proxy is assumed to reach the service, although its settings don't ensure it."""
 
 
 @dataclass(frozen=True)
@@ -234,14 +233,14 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         container = spec.task.container
         image = scenario.behaviour(spec)
         state = scenario.applications.get(spec.name, Application()).state
-        storage = infer_storage(service, state, audit_input.settings.shared)
+        storage = infer_storage(service, scenario)
         is_in_front = bool(service.ports) or _has_proxy_labels(service) or _is_proxied(route)
         is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
         runs_once = audit_input.settings.one_shot is None and may_run_once(
             service,
             services,
             is_exposed=is_in_front,
-            has_server_image=storage.is_store or has_stateless_image(service),
+            has_server_image=storage.is_store or storage.has_stateless_image,
         )
         health = container.health
         entry = route and next(
@@ -270,15 +269,15 @@ def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) 
     if (get_desired_task_count(service.spec.mode) or 1) > 1:
         return True
     # A second task on another node would read another copy of a local volume or directory.
-    return has_stateless_image(service) and runs_server_command(service) and not storage.read
-
-
-def _has_matching_image(service: KnownService, programs: re.Pattern[str]) -> bool:
-    return programs.fullmatch(proxies.image_name(service)) is not None
+    return storage.has_stateless_image and runs_server_command(service) and not storage.read
 
 
 def _has_tool_image(service: KnownService) -> bool:
-    return _TOOL.search(proxies.image_name(service)) is not None
+    return find_known_image(service.spec.task.container.image).is_tool
+
+
+def _has_quorum_image(service: KnownService) -> bool:
+    return find_known_image(service.spec.task.container.image).has_quorum
 
 
 def _find_quorums(audit_input: AuditInput, services: Services) -> dict[str, tuple[str, ...]]:
@@ -295,9 +294,7 @@ def _find_quorums(audit_input: AuditInput, services: Services) -> dict[str, tupl
                 state := applications.get(service.name, Application()).state, Quorum
             ):
                 quorums[service.name] = tuple(sorted(state.quorum))
-            case _ if _has_matching_image(service, _QUORUM) or _has_peer_references(
-                service, services
-            ):
+            case _ if _has_quorum_image(service) or _has_peer_references(service, services):
                 peers = _find_numbered_peers(service, services)
                 if sum(get_desired_task_count(peer.spec.mode) or 0 for peer in peers) >= 3:
                     quorums[service.name] = tuple(peer.name for peer in peers)
@@ -371,14 +368,13 @@ def _find_routes(audit_input: AuditInput, services: Services) -> dict[str, Route
     """Return the shortest route to each service, preferring client routes to admin tool routes."""
     flows = tuple(_list_traffic_flows(audit_input, services))
     inferred = infer_applications(audit_input.scenario.model_copy(update={"traffic": flows}))
-    advice = {assumption.key.split(".")[1]: assumption.value for assumption in inferred.advice}
     starts = [
         (flow, target) for flow in inferred.flows for target in find_flow_targets(flow, services)
     ]
     routes: dict[str, Route] = {}
     for are_tools in (False, True):
         queue = [
-            _build_entry_route(flow, target, inferred.applications, advice)
+            _build_entry_route(flow, target, inferred)
             for flow, target in starts
             if _has_tool_image(target) == are_tools
         ]
@@ -394,21 +390,41 @@ def _find_routes(audit_input: AuditInput, services: Services) -> dict[str, Route
     return routes
 
 
-def _build_entry_route(
-    flow: Flow, target: KnownService, known: Mapping[str, Application], advice: Mapping[str, str]
-) -> Route:
+def _build_entry_route(flow: Flow, target: KnownService, inferred: InferenceResult) -> Route:
     keys = flow.model_copy(update={"name": "customers", "to": Named(target.name)})
     data = keys.model_dump(exclude_none=True, exclude_defaults=True)
     if flow.through is None:
         return Route(data, (target.name,), {})
-    resolve = known.get(flow.through, Application()).model_dump().get("resolve")
-    if proxies.uses_virtual_ip(target):
-        resolve = None
-    elif resolve is None and advice.get(flow.through) != "once":
-        resolve = advice.get(flow.through)
-    return Route(
-        data, (flow.through, target.name), {flow.through: {"resolve": resolve or "always"}}
-    )
+    resolve, is_idealized = _choose_resolve_mode(flow.through, target, inferred)
+    applications = {flow.through: {"resolve": resolve}}
+    return Route(data, (flow.through, target.name), applications, is_idealized)
+
+
+def _choose_resolve_mode(
+    proxy: str, target: KnownService, inferred: InferenceResult
+) -> tuple[str | Json, bool]:
+    """Return the proxy's `resolve` for experiments, and whether it hides a routing problem.
+
+    A proxy that can't find or reach a service loses requests all the time. An experiment would
+    blame the deployment for those requests, so it uses settings with which the route works.
+    """
+    poller, services = inferred.find_poller(proxy), inferred.services
+    if poller is None:
+        written = inferred.applications.get(proxy, Application()).resolve
+        return ("once" if written and written.every == "once" else "always"), False
+    polling = poller.configure(poller.service.spec)
+    shared = [network for network in target.names if network in poller.service.names]
+    networks = polling.list_networks(target, services)
+    is_idealized = networks is None or not set(networks) <= set(shared)
+    backend = polling.classify(target.spec)
+    if not isinstance(backend, Discovered) or backend.uses_virtual_ip:
+        return "always", is_idealized
+    if is_idealized and backend.network:  # The label would override `resolve.network`.
+        return "always", True
+    resolve: Json = {"every": format_duration(polling.interval), "asks": "managers"}
+    if shared and not backend.network and polling.network is not None:
+        resolve["network"] = shared[0] if is_idealized or not networks else networks[0]
+    return resolve, is_idealized
 
 
 def _extend_route_with_dependencies(

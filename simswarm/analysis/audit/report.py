@@ -217,6 +217,13 @@ def list_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
             "as Traefik does by default, loses more requests: audit its stack file too"
         )
+    if idealized := [
+        profile.name for profile in profiles if profile.route and profile.route.is_idealized
+    ]:
+        yield (
+            f"the proxy reaches {', '.join(idealized)}, although its labels or networks don't "
+            "ensure that: see `simswarm check`"
+        )
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"

@@ -36,6 +36,7 @@ from simswarm.scenario.loading.missing import list_external_resource_settings
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.service_data import ServiceData, find_service_data
 from simswarm.scenario.services import list_services_deployed_by_events
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
@@ -50,7 +51,6 @@ from simswarm.swarm.model.specs import (
     ServiceSpec,
     get_desired_task_count,
 )
-from simswarm.swarm.model.volumes import find_node_local_data
 
 CONVERGENCE_TIMEOUT: Duration = 30 * MINUTE
 """Time limit for the convergence of each stack."""
@@ -247,21 +247,24 @@ def _build_data_warnings(
     moved = {move.service for move in left if move.left_on}
     restarted = {plan.name for plan in plans if plan.replaced and plan.restarts}
     nodes = [facts.node for facts in runner.simulation.view.committed.nodes.values()]
-    old = {spec.name: spec.task.container.mounts for spec in runner.scenario.services}
+    yield from (
+        f"{record.get('message')}, which can damage the data"
+        for record in runner.world.trace
+        if record.kind == "data.conflict" and record.t >= start
+    )
+    old = {spec.name: spec.task.container for spec in runner.scenario.services}
     for spec in list_services_deployed_by_events(runner.scenario):
         if spec.name not in restarted or spec.name not in old:
             continue
-        mounts = spec.task.container.mounts
-        for was, now in itertools.product(old[spec.name], mounts):
-            source, target = was.source, was.target
-            if was.kind == "volume" and target == now.target and source not in ("", now.source):
-                yield f"{spec.name} gets a different volume at {target}; its data is in {source}"
-        before, after = find_node_local_data(old[spec.name]), find_node_local_data(mounts)
-        kept = [
-            name
-            for name in after.volumes + after.folders
-            if name in before.volumes + before.folders
-        ]
+        before = find_service_data(spec.name, old[spec.name], runner.scenario)
+        after = find_service_data(spec.name, spec.task.container, runner.scenario)
+        yield from _describe_changed_storage(spec.name, before, after)
+        kept = dict.fromkeys(
+            directory.location.name
+            for directory in after.persistent
+            if directory.location.scope == "node"
+            and any(map(directory.has_same_files, before.persistent))
+        )
         constraints = parse(spec.task.placement.constraints)
         count = sum(node_matches(constraints, node) for node in nodes)
         if kept and count > 1 and isinstance(spec.mode, Replicated) and spec.name not in moved:
@@ -269,6 +272,28 @@ def _build_data_warnings(
                 f"{spec.name} may move away from its data in {', '.join(kept)}: "
                 f"{count} nodes satisfy its constraints"
             )
+
+
+def _describe_changed_storage(
+    service: str, before: ServiceData, after: ServiceData
+) -> Iterator[str]:
+    """Yield a warning for each data directory that a service's new spec doesn't reach."""
+    if before.image.holds == "database" and before.unmounted and not before.mounted:
+        yield f"{service} starts without its data: it has no volume at {before.unmounted[0].path}"
+    for old in before.persistent:
+        if any(map(old.has_same_files, after.persistent)):
+            continue
+        name, mount = old.location.name, old.location.mount
+        is_replaced = mount is not None and any(
+            new.location.name != name and new.location.mount.target == mount.target
+            for new in after.directories
+            if new.location.mount is not None
+        )
+        if is_replaced and mount is not None:
+            kind = old.location.kind
+            yield f"{service} gets a different {kind} at {mount.target}; its data is in {name}"
+        else:
+            yield f"{service} no longer uses its data at {old.path}, which is in {name}"
 
 
 def _describe_node_labels(scenario: Scenario) -> tuple[str, ...]:

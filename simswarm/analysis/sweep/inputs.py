@@ -35,6 +35,7 @@ from simswarm.scenario.grammar.durations import (
 )
 from simswarm.scenario.grammar.quantities import parse_cpus, parse_memory, serialize_cpus
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.images import MemoryLeak
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import LISTEN
 
@@ -48,6 +49,7 @@ ALTERNATIVES = {
     "balancer": ("dns", "perfect"),
     "calls": ("[]",),
     "capacity": ("10", "1"),
+    "retries": ("1",),
     "resolve": ("always", "once", "15s"),
     "state": ("none", "volume"),
 }
@@ -193,6 +195,12 @@ def _list_inputs_of_image(name: str, scenario: Scenario) -> Iterator[tuple[str, 
             "listen",
             DurationInput(format_image_key(name, "listen"), LISTEN, True, VALUES_FOR_LISTEN),
         )
+    if isinstance(image.memory, MemoryLeak):
+        key = format_image_key(name, "memory.over")
+        yield "memory", DurationInput(key, Fixed(image.memory.over), False)
+    elif image.memory:
+        now, *others = (f"{image.memory * halves // 2**21}m" for halves in (2, 1, 4))
+        yield "memory", ChoiceInput(format_image_key(name, "memory"), now, tuple(others), False)
     if image.sigterm is None:
         yield "sigterm", _build_choice_input(Assumption(format_image_key(name, "sigterm"), "drop"))
 

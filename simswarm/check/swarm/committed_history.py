@@ -103,6 +103,8 @@ class CommittedHistory:
         """The time at which the current leader was first seen to commit an entry."""
         self.cluster: Cluster | None = None
         self.nodes: dict[str, Node] = {}
+        self.unstored_tasks: set[str] = set()
+        """The ids of the tasks that a node with a full disk has ever failed to store."""
         self.earlier: dict[str, tuple[Node | None, Instant]] = {}
         """Node id → the node before its last change, and the time of that change."""
         self._available_since: dict[str, Instant] = {}

@@ -421,10 +421,11 @@ class EndedTasksAreReaped(HistoryInvariant):
     def _check_task_stopped(self, task: Task | None) -> None:
         """Report a task that is still running after it was marked for shutdown.
 
-        The deadline is extended if its node wasn't ready or the leader was stalled.
+        The deadline is extended if its node wasn't ready or the leader was stalled. A node
+        doesn't report the end of a task that it couldn't store on its full disk.
         """
         history = self._history
-        if task is None or not occupies_node(task):
+        if task is None or not occupies_node(task) or task.id in history.unstored_tasks:
             return
         node = history.nodes.get(task.node_id)
         if node is None:

@@ -2,7 +2,7 @@
 
 These are networks of `bridge` and similar drivers without `--scope swarm`, and config-only networks
 (`--config-only`). They are not in the swarm's store, and services cannot use them. simswarm
-allocates no addresses for them.
+allocates no addresses for them, but an explicit subnet is taken on the network's node.
 
 Source: moby daemon/network.go, daemon/cluster/networks.go; libnetwork network.go, as recorded.
 """
@@ -16,8 +16,16 @@ from typing import TypeAlias
 from simswarm.docker.api.object_json import Json, labels_to_dict, network_to_json
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.model.networks import NODE_LOCAL_DRIVERS, Driver, IpamConfig, NetworkSpec
+from simswarm.swarm.model.networks import (
+    NODE_LOCAL_DRIVERS,
+    Driver,
+    IpamConfig,
+    NetworkSpec,
+    format_overlap_error,
+    has_overlap,
+)
 from simswarm.swarm.model.objects import Meta, Network
+from simswarm.swarm.model.versions import get_version_rules
 
 LocalNetworks: TypeAlias = dict[str, Network]
 """The networks of one node, by name."""
@@ -46,6 +54,15 @@ def refuse_taken_name(name: str, known: Iterable[Network]) -> None:
     """Raise `Refusal` if one of the `known` networks already has this name."""
     if any(network.spec.name == name for network in known):
         raise Refusal(f"{FROM_DAEMON}network with name {name} already exists")
+
+
+def refuse_taken_subnets(spec: NetworkSpec, present: Iterable[Network], engine: str) -> None:
+    """Raise `Refusal` if a new local network overlaps with a network that is on its node."""
+    if spec.addresses is None or spec.driver_name == NULL_DRIVER:
+        return
+    taken = [subnet for network in present for subnet in network.occupied_subnets]
+    if has_overlap((item.subnet for item in spec.addresses.subnets), taken):
+        raise Refusal(FROM_DAEMON + format_overlap_error(get_version_rules(engine)))
 
 
 def refuse_single_instance_driver(driver: str) -> None:

@@ -11,7 +11,6 @@ Invariant: no task is passed on before its service and its node, and no node bef
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 from collections.abc import Container, Iterator, Sequence
 from operator import itemgetter
@@ -20,9 +19,7 @@ from typing import NamedTuple
 from simswarm.docker.api import responses
 from simswarm.docker.api.object_json import Json
 from simswarm.live.docker_swarm.translation import Directory
-from simswarm.swarm.agent.container import build_data_trace_fields
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
@@ -109,7 +106,6 @@ class History:
         written: list[StoredObject] = [*changed.values()]
         for task in self._find_changed_tasks(snapshot, changed):
             written += [task] if task.id in self._objects else [_to_initial_task_state(task), task]
-            self._record_task_local_data_use(task, changed)
         gone = self._find_removed_objects(snapshot)
         batches = _group_by_transaction(written, self._objects)
         # A new service or node may have the name of a removed one.
@@ -123,15 +119,6 @@ class History:
             self._remove_objects(None, [item for item in gone if isinstance(item, Task)])
         )
         return [commit for commit in commits if commit.changes or commit.records]
-
-    def _record_task_local_data_use(self, task: Task, changed: dict[str, StoredObject]) -> None:
-        """Record which node-local data a newly scheduled task will use, before the task starts."""
-        known = self.get(Task, task.id)
-        node = changed.get(task.node_id) or self._objects.get(task.node_id)
-        if (known is None or not known.node_id) and isinstance(node, Node) and node.description:
-            with contextlib.suppress(InvalidSpec):  # Docker rejects such a task.
-                if data := build_data_trace_fields(task, node.description):
-                    self.observe("task.data", **data)
 
     def _is_known(self, item: Json) -> bool:
         known = self._objects.get(item["ID"])

@@ -176,7 +176,8 @@ class SwarmContext:
         if path.desired == "remove" and spec.record.get("mode") == "replicated":
             return f"the service was scaled to {plural(spec.record.get('replicas'), 'replica')}"
         if path.has_ended and path.state != "shutdown":
-            return f"it ended in the state {path.state}"
+            cause = "" if path.oom_kill is None else f" ({path.oom_kill})"
+            return f"it ended in the state {path.state}{cause}"
         match self._node_states.get(path.node):
             case "down":
                 return f"its node {path.node} is down"

@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
+from simswarm.report.memory_story import describe_oom_kill
+from simswarm.report.service_story import describe_overload
 from simswarm.report.story import describe_crash
 from simswarm.report.task_path.context import SwarmContext
 from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
@@ -132,6 +134,11 @@ class TaskPaths:
                 self._obstacles.pop(path.id, None)
             case "engine.container":
                 self._on_container(path, record)
+            case "application.overloaded":
+                _add_remark(path, record, "executor", describe_overload(record))
+            case "memory.kill":
+                path.oom_kill = describe_oom_kill(record)
+                _advance(path, record, "executor", path.oom_kill, has_failed=True)
             case "engine.health":
                 self._obstacles.pop(path.id, None)
                 is_healthy = record.get("healthy")

@@ -72,6 +72,8 @@ class TaskPath:
     state: str = "new"
     desired: str = ""
     is_deleted: bool = False
+    oom_kill: str | None = None
+    """The description of the OOM kill that ended its container, if there was one."""
     steps: list[Step] = field(default_factory=list)
     progress: list[Progress] = field(default_factory=list)
     """Each change of what the task is waiting for, oldest first."""

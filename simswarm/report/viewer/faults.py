@@ -56,6 +56,8 @@ class FaultSpans:
                     self._end("network", fault)
             case "process.slow":
                 self._on_setting(record, is_faulty=bool(record.get("service_time")))
+            case "memory.fault":
+                self._on_setting(record, is_faulty=bool(record.get("used")))
             case "process.late":
                 self._on_setting(record, is_faulty=bool(record.get("lateness")))
             case "disk.fault" if not record.get("corrupt"):

@@ -7,6 +7,7 @@ const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
 const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
 const ROOMY_CARDS = 8; // with more nodes, the cards are smaller
 const MAX_NEWS = 3; // story lines in the summary of the selected time
+const TIGHT_MEMORY = 0.9; // from this share on, a node's memory usage is highlighted
 const MAX_CHIPS = 160; // task labels on all cards together, or on the card of a selected node
 const MAX_SYMBOLS = 12; // more tasks than this on a tile are counted
 const MAX_WAITING = 8; // waiting tasks that are listed per reason
@@ -187,6 +188,16 @@ const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : 
 const isMember = (node) => Boolean(node.status || node.role);
 const faultsOf = (node) => [node.outage === "booting" ? "booting…" : node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
 
+/** Describe a machine's memory (a `MemoryView` of tracks.py) at the time `now`, if it is declared. */
+function memoryAt(memory, now) {
+  if (!memory?.[1]) return null;
+  const [initial, total, growth, since] = memory;
+  const used = initial + (growth * (now - since)) / 1000;
+  const [unit, size, digits] = total >= 2 ** 30 ? ["GiB", 2 ** 30, 1] : ["MiB", 2 ** 20, 0];
+  const format = (bytes) => Number((bytes / size).toFixed(digits));
+  return { text: `memory ${format(used)} of ${format(total)} ${unit}`, isTight: used >= TIGHT_MEMORY * total };
+}
+
 /** Give a card or tile its frame, or hide it. Return true if there is a node to draw. */
 function markNode(element, node) {
   const classes = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}${node && !isMember(node) ? " outside" : ""}`;
@@ -335,7 +346,7 @@ class RunView {
     const placed = groupBy(tasks, (task) => (task.status === "waiting" ? null : task.node));
     this.nodes = run.nodes.map(([name, track]) => {
       const state = stateOf(track);
-      return state && { name, ...state, tasks: placed.get(name) ?? [] };
+      return state && { name, ...state, memory: memoryAt(state.memory, now), tasks: placed.get(name) ?? [] };
     });
     [...this.cards.values()].forEach((card, n) =>
       this.dense ? this.drawTile(card, this.nodes[n]) : this.drawCard(card, this.nodes[n], this.limit));
@@ -422,6 +433,7 @@ class RunView {
         role ? roleBadge(node) : html("span", "muted", node.kind)),
       faultsOf(node).map((fault) => html("p", fault === node.links ? "links" : "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
+      node.memory && html("p", node.memory.isTight ? "alarm" : "muted", node.memory.text),
       availability && availability !== "active" && html("b", "badge undecided", availability),
       this.chips(node.tasks, limit));
   }

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any
 
+from simswarm.check.invariant import describe_stopped_checkers
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
@@ -69,14 +70,15 @@ class Recording:
 
     def _build_checks(self) -> list[Check]:
         checks = []
-        for invariant in self.result.get("invariants", ()):
+        invariants = self.result.get("invariants", ())
+        for invariant in invariants:
             name = invariant["name"]
             checks += [
                 Check("fail", f"{name}: {violation['message']}", violation["at"])
                 for violation in invariant["violations"]
             ]
-            if invariant.get("stopped"):
-                checks.append(Check("undecided", f"{name}: {invariant['stopped']}"))
+        reasons = ((invariant["name"], invariant.get("stopped", "")) for invariant in invariants)
+        checks += [Check("undecided", line) for line in describe_stopped_checkers(reasons)]
         checks += [
             Check("undecided", f"{premise['name']}: {premise['message']}")
             for premise in self.result.get("unmet_premises", ())

@@ -28,6 +28,16 @@ _STARTING = ("assigned", "accepted", "preparing", "ready", "starting")
 _WANTED = ("ready", "running", "complete")
 
 
+class MemoryView(NamedTuple):
+    """A machine's memory in bytes. From the time `since`, usage grows by `growth` per second."""
+
+    used: int
+    total: int
+    growth: int
+    since: int
+    """A time in milliseconds, which is negative before the start of the run."""
+
+
 class NodeView(NamedTuple):
     """The displayed state of a node at one point in time."""
 
@@ -48,6 +58,8 @@ class NodeView(NamedTuple):
     """The number of cut links. It is lowest on the side from which the others were cut off."""
     disk: str = ""
     remark: str = ""
+    memory: MemoryView | None = None
+    """None unless declared memory has been used on the node."""
 
 
 class TaskView(NamedTuple):
@@ -196,6 +208,10 @@ class Tracks:
                 self._update_node(
                     node, disk="" if description == "is healthy" else f"disk {description}"
                 )
+            case "memory.usage":
+                used, total, growth = map(record.get, ("used", "total", "growth"))
+                since = record.t // MILLISECOND if growth else 0
+                self._update_node(node, memory=MemoryView(used, total, growth, since))
             case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)
                 self._update_links()

@@ -1,56 +1,24 @@
 """Checks the `data_kept` expectation: a replacement task gets the previous task's volume data.
 
 A task's predecessor is the last container that started in its slot, or for a global service on its
-node. Each writable mount is compared by where its data really is:
-
-    volume of the local driver, bind mount      on one disk of one node
-    volume without a name, no mount at all      in one container
-    plugin, cluster volume, network file system wherever the task runs
-
-Bind mounts count only for a service without any writable volume. A task that returns to a node
-finds an old copy there, which is not what its predecessor wrote to.
+node. The data is kept only if the new task gets all of its predecessor's data directories, as
+`scenario/service_data.py` defines them. A task that returns to a node finds an old copy there,
+which is not what its predecessor wrote to. Two servers in one directory also fail the expectation.
 
 The warnings about data left behind, which every run gets, come from `report/left_data.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import NamedTuple
-
 from simswarm.runner.expectations.checker import AlwaysChecker, seconds
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.data_use import Storage, Writer
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.model.expansion import expand_templates
-from simswarm.swarm.model.objects import NodeDescription, Task, TaskState
-from simswarm.swarm.model.specs import Mount
-from simswarm.swarm.model.volumes import CLUSTER, find_node_local_data
-
-
-class Storage(NamedTuple):
-    """A storage location. Two tasks share data if their `Storage` values are equal."""
-
-    description: str
-    """A phrase for messages, such as `the volume data`."""
-    node: str = ""
-    """The node that stores the data; empty for shared storage."""
-    disk: Instant | None = None
-    """The time at which the node lost its previous disk, if it did."""
-    owner: str = ""
-    """The id of the task or cluster volume that owns this storage, if any."""
-
-
-class SlotWriter(NamedTuple):
-    """The most recently started task of a service slot, with the storage that it writes to."""
-
-    task: str
-    node: str
-    storage: tuple[Storage, ...]
-    """The task's storage locations; empty if the task has no mount that holds data."""
+from simswarm.swarm.model.objects import Task, TaskState
 
 
 def _is_unschedulable(task: Task) -> bool:
@@ -67,7 +35,7 @@ class DataKeptChecker(AlwaysChecker):
         self, view: ClusterView, resolver: Resolver, expectation: model.Expectation, name: str
     ) -> None:
         super().__init__(view, resolver, expectation, name)
-        self._writers: dict[str, SlotWriter] = {}
+        self._writers: dict[str, Writer] = {}
         """The last started task of each slot, keyed like `db.1` or `agent.w1`."""
         self._running: set[str] = set()
         """The tasks whose containers were running at the last evaluation."""
@@ -78,7 +46,12 @@ class DataKeptChecker(AlwaysChecker):
         self._absent: set[str] = set()
         """The writers' tasks that didn't run at some time in the window."""
         self._replaced = 0
-        self._losses: list[str] = []
+        self._image_change = ""
+        """What a pass assumes about the first replacement task that has another image."""
+        self.losses: list[str] = []
+        """A description of each start without data, and of each lost disk."""
+        self._conflicts: dict[tuple[str, str], str] = {}
+        """A description of each pair of tasks that have used one directory at the same time."""
         application = view.applications.get(self.check.service)
         self._has_no_state = application is not None and application.state == "none"
 
@@ -102,74 +75,53 @@ class DataKeptChecker(AlwaysChecker):
         super().observe(now)
 
     def evaluate(self, now: Instant) -> None:
-        """Record the slots whose latest task isn't running. `observe` detects the data losses."""
+        """Record conflicts, and the slots whose latest task isn't running."""
         self.has_evaluated = True
         self._absent |= {writer.task for writer in self._writers.values()} - self._running
+        for conflict in self.view.data.find_current_conflicts():
+            if self.check.service in (conflict.first.service, conflict.second.service):
+                tasks = conflict.first.task, conflict.second.task
+                self._conflicts.setdefault(tasks, f"{conflict} at {seconds(now)}")
 
     def _on_task_started(self, task: Task, now: Instant) -> None:
-        slot, writer = self.view.committed.slot_name(task), self._build_writer(task)
+        slot, writer = self.view.committed.slot_name(task), self.view.data.build_writer(task)
         before, self._writers[slot] = self._writers.get(slot), writer
         if not self.is_open(now) or (before is not None and before.task == task.id):
             return
         self._replaced += before is not None
         if before is not None:
             missing_data = self._describe_missing_data(before, writer)
+            if before.image != writer.image and not self._image_change:
+                self._image_change = f"{writer.image} can read the files of {before.image}"
         else:
             missing_data = self._describe_missing_volume(writer) if task.slot else ""
         if missing_data and not self._has_no_state:
-            self._losses.append(f"{slot} started on {writer.node} at {seconds(now)} {missing_data}")
+            self.losses.append(f"{slot} started on {writer.node} at {seconds(now)} {missing_data}")
 
-    def _build_writer(self, task: Task) -> SlotWriter:
-        known = self.view.committed.nodes.get(task.node_id)
-        description = (known and known.node.description) or NodeDescription("")
-        node = self.view.committed.node_name(task.node_id)
-        mounts = [
-            mount for mount in expand_templates(task, description).mounts if not mount.read_only
-        ]
-        volumes = [mount for mount in mounts if mount.kind != "bind"]
-        storage = tuple(self._find_storage(task, node, volumes)) or tuple(
-            self._find_storage(task, node, mounts)
-        )
-        return SlotWriter(task.id, node, storage)
-
-    def _find_storage(self, task: Task, node: str, mounts: list[Mount]) -> Iterator[Storage]:
-        disk = self.view.truth.disk_lost_at.get(node)
-        for mount in mounts:
-            local = find_node_local_data([mount])
-            if mount.kind == CLUSTER:
-                ids = [volume.id for volume in task.volumes if volume.target == mount.target]
-                yield Storage(f"the volume {mount.source}", owner="".join(ids))
-            elif local.volumes:
-                yield Storage(f"the volume {mount.source}", node, disk)
-            elif local.folders:
-                yield Storage(f"the directory {local.folders[0]}", node, disk)
-            elif mount.kind != "volume" or dict(mount.options).get("driver_opts.type") == "tmpfs":
-                continue
-            elif mount.source:
-                yield Storage(f"the volume {mount.source}")
-            else:
-                yield Storage(f"the unnamed volume at {mount.target}", owner=task.id)
-
-    def _describe_missing_data(self, before: SlotWriter, writer: SlotWriter) -> str:
+    def _describe_missing_data(self, before: Writer, writer: Writer) -> str:
         """Describe the predecessor's data that a task is missing, or return an empty string."""
-        if not before.storage:
-            return f"without its predecessor's files: {self.check.service} had no volume"
+        if before.is_in_memory:
+            return "without its predecessor's data: the command turns persistence off"
+        if not before.has_mounts or not before.storage:
+            lack = "no volume for its data" if before.has_mounts else "no volume"
+            return f"without its predecessor's files: {self.check.service} had {lack}"
         for storage in before.storage:
-            if storage in writer.storage:
+            if any(map(storage.has_same_files, writer.storage)):
                 continue
+            location = storage.directory.location
+            if location.kind == "unmounted":
+                return f"without its data in {location.name}, which is on none of its volumes"
             if self._is_destroyed(storage):
-                return (
-                    f"without {storage.description}, which was lost with the disk of {storage.node}"
-                )
+                return f"without {location}, which was lost with the disk of {storage.node}"
             where = f" on {storage.node}" if storage.node else ""
-            return f"without {storage.description} that its predecessor wrote to{where}"
+            return f"without {location} that its predecessor wrote to{where}"
         return ""
 
-    def _describe_missing_volume(self, writer: SlotWriter) -> str:
+    def _describe_missing_volume(self, writer: Writer) -> str:
         """Describe a pre-existing volume that a slot's first task is missing, if there is one."""
         for name, nodes in self.view.truth.existing_volumes.items():
             uses_it = any(
-                storage.node and storage.description == f"the volume {name}"
+                storage.node and storage.directory.location.name == name
                 for storage in writer.storage
             )
             if uses_it and writer.node not in nodes:
@@ -208,10 +160,10 @@ class DataKeptChecker(AlwaysChecker):
             if task.desired_state <= TaskState.RUNNING
         }
 
-    def _may_miss_data(self, before: SlotWriter, task: Task) -> bool:
+    def _may_miss_data(self, before: Writer, task: Task) -> bool:
         """Return True if a slot's replacement task might start without the previous task's data."""
         if task.node_id and task.id != before.task:
-            return bool(self._describe_missing_data(before, self._build_writer(task)))
+            return bool(self._describe_missing_data(before, self.view.data.build_writer(task)))
         is_shared = before.storage and not any(
             storage.node or storage.owner for storage in before.storage
         )
@@ -242,38 +194,69 @@ class DataKeptChecker(AlwaysChecker):
         for slot, writer in () if self._has_no_state else self._writers.items():
             gone = next(filter(self._is_destroyed, writer.storage), None)
             if gone is not None and self.is_open(at := self.view.truth.disk_lost_at[gone.node]):
-                description = (
-                    f"{slot} lost {gone.description} with the disk of {gone.node} at {seconds(at)}"
+                lost = gone.directory.location
+                self.losses.append(
+                    f"{slot} lost {lost} with the disk of {gone.node} at {seconds(at)}"
                 )
-                self._losses.append(description)
         super().finish(now)
 
     def is_broken(self) -> bool:
-        """Return True if data was lost."""
-        return bool(self._losses)
+        """Return True if data was lost, or two servers have used one directory."""
+        return bool(self.losses or self._conflicts)
 
     def explain_insufficient_data(self) -> str:
         """Explain why no verdict is possible: there was no data, or no replacement task started."""
         service = self.check.service
         if not self._writers:
             return f"no task of {service} has started"
-        if not self._has_no_state and not any(writer.storage for writer in self._writers.values()):
-            return (
-                f"{service} has no volume, so its next task would start without data: add a volume"
-            )
+        writers = self._writers.values()
+        if not self._has_no_state and not any(
+            writer.has_mounts and writer.storage for writer in writers
+        ):
+            has_mounts = any(writer.has_mounts for writer in writers)
+            lack = "no volume for its data" if has_mounts else "no volume"
+            return f"{service} has {lack}, so its next task would start without data: add a volume"
+        for writer in writers:
+            if writer.is_in_memory:
+                return (
+                    f"the command of {service} turns persistence off, so its next task would "
+                    "start without data"
+                )
+            for storage in writer.storage:
+                if storage.directory.location.kind == "unmounted":
+                    return (
+                        f"no volume of {service} holds {storage.directory.path}, so its next task "
+                        "would start without data: mount a volume there"
+                    )
         if awaited := self._find_pending_slots():
             return f"the run ended before a new task of {awaited[0]} started"
         return self._describe_stranded_slot()
 
     def describe(self) -> None:
-        """Report the first data loss, or else the number of replaced tasks."""
-        self.measured, self.margin = len(self._losses), float(-len(self._losses))
-        if self._losses:
-            more = f" (and {len(self._losses) - 1} more)" if len(self._losses) > 1 else ""
-            self.message = self._losses[0] + more
+        """Report the first data loss or conflict, or else the number of replaced tasks."""
+        failures = [*self._conflicts.values(), *self.losses]
+        self.measured, self.margin = len(failures), float(-len(failures))
+        if failures:
+            more = f" (and {len(failures) - 1} more)" if len(failures) > 1 else ""
+            self.message = failures[0] + more
         elif self._has_no_state:
             self.message = f"{self.check.service} has no data to keep (state: none)"
         elif self._replaced:
-            self.message = f"{plural(self._replaced, 'new task')} started with the existing data"
+            self.message = self._describe_kept_data()
         else:
             self.message = "no task was replaced"
+
+    def _describe_kept_data(self) -> str:
+        """Describe the replacements that have kept the data, and what that verdict assumes."""
+        message = f"{plural(self._replaced, 'new task')} started with the existing data"
+        guessed = dict.fromkeys(
+            storage.directory.path
+            for writer in self._writers.values()
+            if not any(entry.directory.is_exact for entry in writer.storage)
+            for storage in writer.storage
+        )
+        if guessed:
+            message += f", assumed to be in {', '.join(guessed)}"
+        if self._image_change:
+            message += f"; not checked: whether {self._image_change}"
+        return message

@@ -219,6 +219,7 @@ class _OutageFinder:
                 | actions.Replay()
                 | actions.RaftRequest()
                 | actions.Heal()
+                | actions.MemoryFault()
                 | actions.ClockFault()
                 | actions.ChangeImages()
                 | actions.Push()

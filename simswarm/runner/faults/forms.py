@@ -269,7 +269,7 @@ def slow_disk(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventData
 
 
 def full_disk(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventData]:
-    """Generate a disk-full fault, which stops the node until space is available again."""
+    """Generate a disk-full fault, during which the node can start no containers."""
     return [_build_event(slot, disk={"target": scope.pick_node(rng), "full": True})]
 
 

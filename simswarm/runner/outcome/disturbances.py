@@ -39,6 +39,8 @@ _LEAVING_ACTIONS = filter_action_keys(lambda action: "departures" in action.invo
 (_HEARTBEAT_REPLY,) = codec.tags(HeartbeatReply)
 _LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 _DISK_FAULTS = ("slow", "full", "error", "failing")
+_UNSTORED = "unstored tasks"
+"""The aftermath of a full disk: the node has tasks whose status it doesn't report."""
 
 
 class _Fault(NamedTuple):
@@ -116,7 +118,11 @@ class Disturbances:
             self._interrupted.add(host.name)
 
     def on_step(self, host: Host, step_input: Input, effects: list[Effect]) -> None:
-        """Record leadership transfers and heartbeat responses."""
+        """Record leadership transfers, heartbeat responses and the end of unstored tasks."""
+        if self._faults and (host.name, _UNSTORED) in self._faults:
+            agent = host.node.agent if isinstance(host.node, Node) else None
+            is_on = agent is not None and bool(agent.unstored_tasks)
+            self._set_fault_active(host.name, _UNSTORED, is_on=is_on)
         manager = host.node.lifecycle.manager if isinstance(host.node, Node) else None
         if manager is not None and manager.replica.consensus.raw.raft.transferee:
             self._elected_at = self._now() + self._tick  # writes may wait until its next tick
@@ -145,6 +151,8 @@ class Disturbances:
             self._record_disturbance(SWARM)
         elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
             self._record_disturbance(node)
+        elif kind == "worker.unstored":
+            self._set_fault_active(node, _UNSTORED, is_on=True)
         elif kind == "node.certificate":  # it has expired
             self._set_fault_active(node, "certificate", is_on=True)
         elif kind == FORCED_NEW_CLUSTER:

@@ -149,6 +149,11 @@ class Quirk(Enum):
         "configs again, so the task fails.",
         "swarmkit agent/worker.go (Init), agent/secrets/secrets.go",
     )
+    UNSTORED_TASK_STAYS_ACCEPTED = (
+        "A task that its node couldn't store on a full disk stays accepted, even after space is "
+        "freed, until the managers change the task or the node reboots.",
+        "swarmkit agent/worker.go (reconcileTaskState, updateTaskStatus)",
+    )
     RUNNING_BEFORE_HEALTHY = (
         "A task that is updated while it waits for its health check is reported running at once.",
         "swarmkit agent/task.go (run); moby/moby#35508",

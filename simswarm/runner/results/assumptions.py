@@ -18,19 +18,22 @@ from simswarm.scenario.cluster_assumptions import cluster_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.write import format_flow_style as one_line
+from simswarm.scenario.memory_usage import has_memory_usage
 from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
 from simswarm.scenario.model.applications import NEEDS_TIMEOUT, TAKES, Application
 from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
 
 NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
-IMAGE_ASSUMPTIONS = ("listen", "sigterm", "pull", "start")
-_RUNTIME_SETTINGS = ("listen", "healthy", "stop", "sigterm", "job", "exit.after")
+IMAGE_ASSUMPTIONS = ("listen", "sigterm", "pull", "start", "memory")
+_RUNTIME_SETTINGS = ("listen", "healthy", "stop", "sigterm", "job", "exit.after", "memory")
 """The settings of an image that only a running container uses."""
 
 
@@ -112,6 +115,8 @@ def collect_assumptions(
         *inferred.assumptions,
         *_find_unknown_calls(scenario, inferred, usage),
         *_find_image_assumptions(scenario, usage),
+        *_find_memory_assumptions(scenario, usage),
+        *_find_data_assumptions(scenario),
         *_find_dependency_assumptions(scenario, usage),
         *_find_request_assumptions(inferred, usage),
         *cluster_assumptions(scenario),
@@ -156,6 +161,13 @@ def _find_image_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assump
             )
 
 
+def _find_memory_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
+    """Yield the images that use no memory only because the scenario declares that of others."""
+    for name in sorted(usage.started) if has_memory_usage(scenario) else ():
+        if scenario.image(name).memory is None:
+            yield Assumption(format_image_key(name, "memory"), "0")
+
+
 def _get_measured_times(image: str, scenario: Scenario) -> list[str]:
     """Return the timings measured in the real swarm for all services that use an image."""
     known = {} if scenario.copy_of is None else scenario.copy_of.services
@@ -166,6 +178,38 @@ def _get_measured_times(image: str, scenario: Scenario) -> list[str]:
     ]
     fields = ("start", "listen") if users else ()
     return [field for field in fields if all(getattr(user, field, None) for user in users)]
+
+
+def _find_data_assumptions(scenario: Scenario) -> list[Assumption]:
+    """Return the facts about images and directories on which `data_kept` expectations rely."""
+    names = {entry.data_kept.service for entry in scenario.expect if entry.data_kept is not None}
+    assumptions = [
+        assumption
+        for service in (Services(scenario) if names else ())
+        if service.name in names
+        for spec in service.versions
+        for assumption in _list_assumed_data_facts(spec, scenario)
+    ]
+    return list(dict.fromkeys(assumptions))
+
+
+def _list_assumed_data_facts(spec: ServiceSpec, scenario: Scenario) -> Iterator[Assumption]:
+    container, reason = spec.task.container, "as in the well-known image"
+    data, stated = (
+        find_service_data(spec.name, container, scenario),
+        scenario.image(container.image),
+    )
+    name = find_matching_image_name(container.image, scenario.images)
+    if data.directories and data.image.holds and stated.holds is None:
+        yield Assumption(format_image_key(name, "holds"), data.image.holds, reason)
+    paths = [directory.path for directory in data.directories if directory.is_exact]
+    if stated.data is None and set(paths) & set(data.image.data):
+        yield Assumption(format_image_key(name, "data"), one_line(data.image.data), reason)
+    if stated.volumes is None and data.unmounted and data.image.volumes:
+        yield Assumption(format_image_key(name, "volumes"), one_line(data.image.volumes), reason)
+    locations = (directory.location for directory in data.directories)
+    if shared := [location.name for location in locations if location.is_assumed_shared]:
+        yield Assumption("audit.shared", one_line(shared), "the name suggests shared storage")
 
 
 def _find_dependency_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
@@ -191,6 +235,10 @@ def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterat
             yield Assumption(f"applications.{service}.takes", str(serialize_distribution(TAKES)))
         if application.capacity is None:
             yield Assumption(f"applications.{service}.capacity", "null", "no limit")
+        has_pool = any(call.connections == "kept" for call in application.calls or ())
+        if has_pool and application.retries is None:
+            reason = "a reset on a persistent connection fails the call"
+            yield Assumption(f"applications.{service}.retries", "0", reason)
     for number, flow in enumerate(inferred.flows):
         if flow.is_from_outside and flow.balancer is None:
             key = f"traffic.{_format_flow_key(number, flow)}.balancer"
@@ -252,8 +300,9 @@ def find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> dict[s
 
 
 def depends_on_stored_data(scenario: Scenario) -> bool:
-    """Return True if any expectation depends on which services are stateful."""
-    return any(expectation.kind == "data_kept" for expectation in scenario.expect)
+    """Return True if an expectation or a request depends on which services are stateful."""
+    fills_a_disk = any(event.disk is not None and event.disk.full for event in scenario.events)
+    return fills_a_disk or any(expectation.kind == "data_kept" for expectation in scenario.expect)
 
 
 def _depends_on_tasks(expectation: Expectation) -> bool:

@@ -243,7 +243,7 @@ NOT_MODELLED = (
     NO_REQUESTS,
     OTHER_CALLS,
     "the contents of volumes",
-    "CPU and memory use of containers (only what they reserve)",
+    "CPU use of containers, and memory use that isn't declared",
 )
 """The main limitations of the model. The model card repeats these and lists more."""
 

@@ -12,6 +12,7 @@ from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
 from simswarm.swarm.model.specs import EndpointMode
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 
 def find_called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
@@ -48,7 +49,7 @@ def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") 
     behind = [name for call in passed_on for name in _resolve_callees(view, service, call)]
     for caller in filter(known.__contains__, find_called_services(view, [service, *behind])):
         application = view.applications.get(caller)
-        if application is not None and isinstance(application.resolve, int):
+        if application and application.resolve and application.resolve.is_polling:
             continue  # It calls the tasks themselves.
         own = [network.target for network in known[caller].service.spec.task.networks]
         for call in (*_get_declared_calls(view, caller), *(passed_on if caller == service else ())):
@@ -60,14 +61,16 @@ def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") 
 def find_broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:
     """Return the dependency failure that makes a service unusable, such as `db is down`.
 
-    A service is unusable without its quorum, or without a service that it is required to call.
-    Return "" if all its dependencies are available.
+    A service is unusable without its quorum, without disk space for its data, or without a service
+    that it is required to call. Return "" if all its dependencies are available.
     """
     joined = find_quorum_services(view, service)
     if joined and not any(
         has_quorum(view, node, joined) for node in _find_serving_nodes(view, service)
     ):
         return f"{service} has no quorum"
+    if _is_out_of_space(view, service):
+        return f"{service} can't write to its full disk"
     callers = (*callers, service)
     for call in _get_declared_calls(view, service):
         if call.optional:
@@ -78,6 +81,23 @@ def find_broken_dependency(view: ClusterView, service: str, callers: tuple[str, 
         if all(reasons):
             return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
     return ""
+
+
+def _is_out_of_space(view: ClusterView, service: str) -> bool:
+    """Return True if every serving container of a service needs to write to a full disk."""
+    if not view.truth.full_disks:
+        return False
+    serving = [
+        container
+        for container in view.truth.containers.values()
+        if container.service == service and container.healthy and container.listening
+    ]
+    return bool(serving) and all(
+        container.node in view.truth.full_disks
+        and view.writes_to_local_disk(service, container.task)
+        and not find_known_image(container.image).proxy  # Forwarding a request writes nothing.
+        for container in serving
+    )
 
 
 def _explain_unavailable_callees(

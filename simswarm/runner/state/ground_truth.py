@@ -97,6 +97,8 @@ class GroundTruth:
     """Nodes whose disk was lost."""
     damaged_disks: dict[str, None] = field(default_factory=dict)
     """Nodes whose disk was lost or damaged."""
+    full_disks: dict[str, None] = field(default_factory=dict)
+    """Nodes whose disk is full."""
     disk_lost_at: dict[str, Instant] = field(default_factory=dict)
     """Node → the time at which it last lost its disk, and all volumes on it."""
     existing_volumes: dict[str, list[str]] = field(default_factory=dict)
@@ -246,8 +248,8 @@ class GroundTruth:
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
                 self._forget_secrets(record.node)
-            case "disk.fault" if record.get("corrupt"):
-                self.damaged_disks[record.node] = None
+            case "disk.fault":
+                self._on_disk_fault(record)
             case "process.pause":
                 self.paused[record.node] = None
             case "process.resume":
@@ -261,6 +263,14 @@ class GroundTruth:
             case _:
                 return
         self.revision += 1
+
+    def _on_disk_fault(self, record: TraceRecord) -> None:
+        if record.get("corrupt"):
+            self.damaged_disks[record.node] = None
+        elif record.get("full"):
+            self.full_disks[record.node] = None
+        else:
+            self.full_disks.pop(record.node, None)
 
     def _on_node_left(self, node: str) -> None:
         self.failed.pop(node, None)

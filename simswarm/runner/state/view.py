@@ -9,6 +9,7 @@ from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
+from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import Requests
@@ -36,13 +37,15 @@ class ClusterView:
         """Nodes, services and tasks as the managers have committed them."""
         self.truth = GroundTruth()
         """The real state of processes, containers and disks, whatever the managers know."""
+        self.data = DataUse(world, self.committed, self.truth)
+        """The directories in which the running containers store data."""
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""
         self.versions = DEFAULT_CLIENT
         """The versions of the docker client that sends commands, and of the engines."""
-        self.local_networks: dict[str, LocalNetworks] = {}
-        """The networks that commands have created on single nodes, by node."""
+        self._live_local_networks: dict[str, LocalNetworks] = {}
+        """The node-local networks of the nodes that have no simulated engine, by node."""
         self.addresses = NodeAddresses(lambda: self.nodes)
         """The IP addresses of the machines."""
         self.now: Instant = 0
@@ -84,6 +87,13 @@ class ClusterView:
         host = self._world.hosts.get(name)
         return get_routing_tables(host) if isinstance(host, Host) else None
 
+    def get_local_networks(self, name: str) -> LocalNetworks:
+        """Return the networks that commands have created on one node; commands modify them."""
+        host = self._world.hosts.get(name)
+        if isinstance(host, Host):
+            return host.engine.networks
+        return self._live_local_networks.setdefault(name, {})
+
     def network_copies(self, name: str) -> list[Network]:
         """Return the swarm networks that exist locally on a node, including stale removed ones."""
         known, facts = self.committed, self.committed.find_node(name)
@@ -110,6 +120,15 @@ class ClusterView:
             service = self.committed.services_by_name.get(name)
             if service is not None and self.truth.serving[name] >= max(service.desired, 1):
                 self.starting_services.remove(name)
+
+    def writes_to_local_disk(self, service: str, task: str) -> bool:
+        """Return True if a service has `state: volume`, unless all of its task's data is remote."""
+        if self.applications.get(service, Application()).state != "volume":
+            return False
+        facts = self.committed.services_by_name.get(service)
+        found = None if facts is None else facts.tasks.get(task)
+        storage = () if found is None else self.data.build_writer(found).storage
+        return not storage or any(entry.directory.location.scope != "swarm" for entry in storage)
 
     def is_server(self, image: str) -> bool:
         """Return True if the containers of a simulated image ever accept connections."""

@@ -41,6 +41,7 @@ MAX_RATE = 10_000
 MAX_RUNS = 1_000_000
 """The maximum number of seeds, and of runs in a sweep; each run's result is kept in memory."""
 _PER = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
+_MEBIBYTE = 2**20
 _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 
 
@@ -139,11 +140,29 @@ def parse_memory(value: object) -> int:
         _MEMORY.fullmatch(get_source_text(value).strip()) if not isinstance(value, bool) else None
     )
     if parsed is None:
-        raise invalid("E114", "an amount of memory is a number with a unit, such as 512m or 4g")
+        raise invalid(
+            "E114",
+            "an amount of memory is a number with a unit, such as 512m or 4g",
+            "the units are b, k, m, g, t and p, in powers of 1024",
+        )
     size = parse_scaled_decimal(parsed[1], 1024 ** _BINARY[(parsed[2] or "").lower()])
     if size > LARGEST:
         raise invalid("E105", "an amount of memory must not exceed 4096p")
     return size
+
+
+def parse_used_memory(value: object) -> int:
+    """Parse an amount of memory in use; refuse a small number whose unit was probably forgotten."""
+    size, text = parse_memory(value), get_source_text(value).strip()
+    if 0 < size < _MEBIBYTE and not text[-1].isalpha():
+        hint = f"write {text}m for mebibytes, or {text}b if you mean bytes"
+        raise invalid("E114", f"the amount of memory {text} has no unit", hint)
+    return size
+
+
+def serialize_used_memory(size: int) -> int | str:
+    """Return an amount of memory in a form that `parse_used_memory` accepts."""
+    return f"{size}b" if 0 < size < _MEBIBYTE else size
 
 
 def parse_cpus(value: object) -> int:
@@ -282,6 +301,15 @@ Memory = Annotated[
     CustomSyntax(parse_memory, None, {"type": ["string", "integer"], "examples": ["512m", "4g"]}),
 ]
 """The field type for an amount of memory, in bytes."""
+UsedMemory = Annotated[
+    int,
+    CustomSyntax(
+        parse_used_memory,
+        serialize_used_memory,
+        {"type": ["string", "integer"], "examples": ["512m", "4g"]},
+    ),
+]
+"""The field type for the memory that processes use, in bytes. Below 1 MiB, it needs a unit."""
 Cpus = Annotated[
     int,
     CustomSyntax(parse_cpus, serialize_cpus, {"type": ["string", "number"], "examples": [2, 0.5]}),

@@ -1,6 +1,6 @@
 """Validates a scenario's `applications`, and the names and proxies of its flows.
 
-This module reports errors E180 to E182 and warnings W230 to W233. `networks.py` checks that a flow
+This module reports errors E180 to E183 and warnings W230 to W233. `networks.py` checks that a flow
 can reach its port (W216).
 """
 
@@ -20,8 +20,9 @@ from simswarm.scenario.inference import (
 )
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import Application, Quorum
+from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
 from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 _COMMON_NETWORK = "attach both services to a common network"
@@ -58,6 +59,7 @@ def find_application_errors(reading: Reading) -> list[Problem]:
     if has_names and not reading.is_incomplete:
         services = Services(scenario)
         findings += _find_unknown_names(scenario, services)
+        findings += _find_unknown_networks(scenario, services)
         findings += _find_cycles(scenario, services, use_needs=False)
         findings += _check_quorums(scenario, services)
         for index, flow in enumerate(scenario.traffic):
@@ -146,6 +148,18 @@ def _find_unknown_names(scenario: Scenario, services: Services) -> Iterator[_App
             yield _report_unknown_service(
                 use.name, services, use.path, is_key=use.is_listed_in_needs
             )
+
+
+def _find_unknown_networks(scenario: Scenario, services: Services) -> Iterator[_ApplicationProblem]:
+    networks = sorted({network for service in services for network in service.names})
+    for name, application in scenario.applications.items():
+        wanted = application.resolve and application.resolve.network
+        if wanted and not services.match_network(wanted, [*networks, INGRESS, ANY_NETWORK]):
+            hint = (
+                did_you_mean(wanted, networks) or f"one of: {', '.join([*networks, ANY_NETWORK])}"
+            )
+            path = ("applications", name, "resolve", "network")
+            yield _ApplicationProblem("E183", f"no service uses a network '{wanted}'", path, hint)
 
 
 def _find_cycles(

@@ -1,4 +1,4 @@
-"""Lints a scenario for content that is valid but probably a mistake (warnings W201 to W225).
+"""Lints a scenario for content that is valid but probably a mistake (warnings W201 to W226).
 
 Unknown service and zone names (W204) are not errors, because a scenario may intend to show docker's
 response to such a name.
@@ -18,6 +18,8 @@ from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.loading.applications import lint_applications
 from simswarm.scenario.loading.containers import find_refused_settings, lint_containers
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
+from simswarm.scenario.loading.known_programs import lint_known_programs
+from simswarm.scenario.loading.memory import lint_memory
 from simswarm.scenario.loading.missing import (
     JOB_TIME,
     is_log_driver_missing,
@@ -40,6 +42,7 @@ from simswarm.scenario.loading.placement import (
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.loading.stack_files import LoadedStack
+from simswarm.scenario.loading.traefik import lint_traefik
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.event import filter_action_keys
@@ -73,12 +76,15 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
     yield from _lint_unused_images(reading)
     yield from lint_networks(reading, collect_names(scenario).nodes)
     yield from lint_applications(reading)
+    yield from lint_traefik(reading.stacks, scenario)
     yield from lint_placement(reading)
     yield from _lint_endless_jobs(reading)
+    yield from lint_memory(reading)
     nodes = build_scheduler_nodes(scenario.cluster)
     for stack in reading.stacks:
         yield from lint_services(stack)
         yield from lint_containers(stack, scenario)
+        yield from lint_known_programs(stack, scenario)
         for key, secret in stack.config.secrets:
             path = (*stack.base, "secrets", key, "driver")
             yield from _lint_secret_driver(scenario, secret.driver, stack.document, path)

@@ -38,6 +38,7 @@ from simswarm.scenario.loading.assume import (
     without_assumed_settings,
 )
 from simswarm.scenario.loading.containers import lint_containers
+from simswarm.scenario.loading.known_programs import lint_known_programs
 from simswarm.scenario.loading.lint import (
     NO_EFFECT,
     lint_external_resources,
@@ -51,6 +52,7 @@ from simswarm.scenario.loading.references import find_reference_errors, find_unk
 from simswarm.scenario.loading.stack_files import Source, find_stack_variable_uses, read_stack
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import find_unsupported_features
+from simswarm.scenario.loading.traefik import lint_traefik
 from simswarm.scenario.loading.variables import (
     exclude_unused_variables,
     find_used_variables,
@@ -321,6 +323,8 @@ def _check_stack(
         *problems,
         *lint_services(stack),
         *lint_containers(stack, None),
+        *lint_traefik((stack,), None),
+        *lint_known_programs(stack, None),
         *lint_external_resources((stack,), None),
     ]
 

@@ -1,8 +1,8 @@
 """Chooses labels, host names and platforms (traits) for nodes, to satisfy placement constraints.
 
-Workers are preferred. A host name is assigned to one node, a label that pins a service to its data
-to as many nodes as the service has replicas, and any other trait to up to `SPREAD` nodes. Explicit
-node settings are never changed.
+Workers are preferred, except for programs that need the Docker socket of a manager. A host name is
+assigned to one node, a label that pins a service to its data to as many nodes as the service has
+replicas, and any other trait to up to `SPREAD` nodes. Explicit node settings are never changed.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from simswarm.scenario.grammar import targets
 from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.cluster import NodeSettings
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, Platform, is_hostname
+from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription
@@ -27,6 +28,7 @@ from simswarm.swarm.model.specs import (
     get_desired_task_count,
 )
 from simswarm.swarm.model.volumes import find_node_local_data
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 SPREAD = 3
 NODE_COUNTS = {"workers": range(3, 101), "managers": range(3, 50, 2)}
@@ -185,7 +187,7 @@ def choose_traits(
     """
     wanted: dict[Constraints, int] = {}
     for spec in services:
-        constraints = parse(spec.task.placement.constraints)
+        constraints = _list_effective_constraints(spec)
         wanted[constraints] = max(wanted.get(constraints, spread), count_required_nodes(spec))
     if not any(is_satisfiable(constraint) for constraints in wanted for constraint in constraints):
         return {}
@@ -197,6 +199,16 @@ def choose_traits(
     return {
         name: candidate.traits for name, candidate in chooser.candidates.items() if candidate.traits
     }
+
+
+def _list_effective_constraints(spec: ServiceSpec) -> Constraints:
+    """Return a service's constraints, and require a manager if the service works only there."""
+    constraints, container = parse(spec.task.placement.constraints), spec.task.container
+    has_role = any(constraint.subject is Subject.ROLE for constraint in constraints)
+    needs_manager = find_known_image(container.image).needs_manager
+    if constraints and not has_role and needs_manager and mounts_docker_socket(container):
+        return (*constraints, *parse(["node.role == manager"]))
+    return constraints
 
 
 class _CandidateNode(NamedTuple):

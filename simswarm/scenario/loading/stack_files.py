@@ -54,6 +54,8 @@ FOLDER = "/stack"
 LOCKED = "x-simswarm"
 """The key under which a locked scenario embeds a stack's additional files."""
 _SILENTLY_IGNORED = {
+    "oom_score_adj": "`docker stack deploy` doesn't send it; use `docker service update "
+    "--oom-score-adj`",
     "depends_on": "Swarm has no startup order: each service must wait for its dependencies",
     "tmpfs": "use volumes: {type: tmpfs, target: /tmp}",
 }

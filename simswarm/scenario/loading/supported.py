@@ -80,7 +80,20 @@ def _check_has_traffic(
         yield "303", path, f"'{key}' needs {needed}", hint
     elif not flows:
         hint = f"add: traffic: [{{to: {check.service}, rate: 10/s{setting}}}]"
+        if key == "broken_connections" and _has_persistent_calls(scenario):
+            hint = (
+                "only the connections of flows are counted; a reset on a call's connection fails "
+                "the request, so limit the caller's `failed_requests` instead"
+            )
         yield "303", path, f"'{key}' needs {needed} to '{check.service}'", hint
+
+
+def _has_persistent_calls(scenario: Scenario) -> bool:
+    return any(
+        call.connections == "kept"
+        for application in scenario.applications.values()
+        for call in application.calls or ()
+    )
 
 
 def _find_unsupported_in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:

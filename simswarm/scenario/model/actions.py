@@ -12,7 +12,7 @@ Actions are executed by `runner/event_executor.py`; unsupported ones are reporte
 import base64
 import re
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sized
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
@@ -43,6 +43,7 @@ from simswarm.scenario.grammar.quantities import (
     Replicas,
     Share,
     Text,
+    UsedMemory,
 )
 from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
 from simswarm.scenario.model.cluster import Link
@@ -62,6 +63,7 @@ EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 # Live runs also refuse some settings and docker commands for these reasons.
 NO_REGISTRY = "a live swarm has no registry: all images are preloaded on its hosts"
 SHARED_CLOCK = "all nodes on a machine share its clock"
+SHARED_MEMORY = "live nodes share the memory of their machine, and stub images use none of it"
 REAL_PROCESSING_TIME = "the processing time of a real node can't be set"
 
 
@@ -168,6 +170,20 @@ class Deploy(FrozenModel):
     prune: Flag = False
 
 
+_HINTS_FOR_EMPTY_UPDATE_KEYS = {
+    "constraints": "the key only adds; to remove one, write "
+    "docker: service update --constraint-rm CONSTRAINT SERVICE",
+    "env": "the key only adds; to remove one, write docker: service update --env-rm NAME SERVICE",
+    "labels": "the key only adds; to remove one, write "
+    "docker: service update --label-rm KEY SERVICE",
+    "limits": "to remove the limits, write limits: {cpus: 0, memory: 0}",
+    "reservations": "to remove the reservations, write reservations: {cpus: 0, memory: 0}",
+    "update_config": "omitted settings are unchanged; name one, such as {order: stop-first}",
+    "rollback_config": "omitted settings are unchanged; name one, such as {order: stop-first}",
+    "restart_policy": "omitted settings are unchanged; name one, such as {condition: any}",
+}
+
+
 class Update(ShorthandModel):
     """Change a service, as `docker service update` does. Omitted settings are unchanged."""
 
@@ -180,12 +196,12 @@ class Update(ShorthandModel):
     image: Text | None = None
     replicas: Replicas | None = None
     command: Many[AnyText] | None = None
-    env: Mapping[str, AnyText] = Field(default_factory=dict)
+    env: Mapping[str, AnyText] | None = None
     """Environment variables to set; other variables are unchanged."""
-    labels: Mapping[str, AnyText] = Field(default_factory=dict)
+    labels: Mapping[str, AnyText] | None = None
     """Service labels to set; other labels are unchanged. Changing them restarts no task."""
-    constraints: tuple[Text, ...] = ()
-    """Placement constraints to add."""
+    constraints: tuple[Text, ...] | None = None
+    """Placement constraints to add; other constraints are unchanged."""
     limits: Resources | None = None
     reservations: Resources | None = None
     update_config: UpdateConfig | None = None
@@ -194,6 +210,19 @@ class Update(ShorthandModel):
     stop_grace_period: Span | None = None
     force: Flag = False
     """Replace all tasks even if nothing changed."""
+
+    @model_validator(mode="after")
+    def _check_no_key_is_empty(self) -> Self:
+        for key, hint in _HINTS_FOR_EMPTY_UPDATE_KEYS.items():
+            if key in self.model_fields_set and _is_empty(getattr(self, key)):
+                raise invalid("E102", f"an empty '{key}' changes nothing", hint, key=key)
+        return self
+
+
+def _is_empty(value: FrozenModel | Sized | None) -> bool:
+    if isinstance(value, FrozenModel):
+        return all(setting is None for _, setting in value)
+    return not value
 
 
 class Scale(RootModel[Mapping[str, Replicas]]):
@@ -204,6 +233,12 @@ class Scale(RootModel[Mapping[str, Replicas]]):
     )
 
     model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @model_validator(mode="after")
+    def _check_has_effect(self) -> Self:
+        if not self.root:
+            raise invalid("E102", "'scale' needs a service", "write scale: {web: 3}")
+        return self
 
     @property
     def services(self) -> Mapping[str, int]:
@@ -233,6 +268,13 @@ class Remove(ShorthandModel):
     service: Many[Text] | None = None
     node: Targets | None = None
     force: Flag = False
+
+    @model_validator(mode="after")
+    def _check_has_effect(self) -> Self:
+        if self.service is None and self.node is None:
+            hint = "write remove: web, or remove: {node: w1}"
+            raise invalid("E102", "'remove' needs a service or a node", hint)
+        return self
 
 
 class NodeAction(ShorthandModel):
@@ -319,6 +361,13 @@ class Label(FrozenModel):
             "add": {key: value for key, value in labels.items() if value is not None},
             **_build_remove_field([key for key, value in labels.items() if value is None]),
         }
+
+    @model_validator(mode="after")
+    def _check_has_effect(self) -> Self:
+        if not self.add and not self.remove:
+            hint = "other labels are unchanged; to remove one, write label: {w1: {disk: null}}"
+            raise invalid("E102", "'label' needs a label to add or remove", hint)
+        return self
 
 
 def _build_remove_field(keys: list[Any]) -> dict[str, Any]:
@@ -707,14 +756,21 @@ class Heal(ShorthandModel):
         is_groups = isinstance(data, list) and any(isinstance(item, list) for item in data)
         return {"groups" if is_groups else "target": data}
 
+    @model_validator(mode="after")
+    def _check_has_effect(self) -> Self:
+        if self.target is None and self.groups is None and self.event is None:
+            raise invalid("E102", "'heal' needs nodes, groups or an event", "write heal: all")
+        return self
 
-# ── disks, clocks, containers ────────────────────────────────────────────────────────────────
+
+# ── disks, memory, clocks, containers ────────────────────────────────────────────────────────
 
 
 class DiskFault(NodeAction):
     """Inject a disk fault: slow writes, a full disk, write errors or corruption.
 
     A node stops when a write fails, and reboots when `for` ends the fault. Corruption is permanent.
+    On a full disk, a node and its containers keep running, but new tasks don't start.
     """
 
     properties: ClassVar[Properties] = Properties(
@@ -741,6 +797,24 @@ class DiskFault(NodeAction):
                 "E102", "a disk fault requires 'slow', 'full', 'error' or 'corrupt'", hint
             )
         return self
+
+
+class MemoryFault(FrozenModel):
+    """Let processes outside containers, such as a build, use the memory of nodes.
+
+    Overlapping events add up. The kernel never kills these processes.
+    """
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True,
+        can_undo=True,
+        involves=(),
+        story="effects",
+        runs=SimulationOnly(SHARED_MEMORY),
+    )
+
+    target: Targets
+    used: UsedMemory
 
 
 class ClockFault(NodeAction):
@@ -790,6 +864,16 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
         if isinstance(data, Mapping) and isinstance(data.get("name"), str):
             return {data["name"]: {key: data[key] for key in data if key != "name"}}
         return data
+
+    @model_validator(mode="after")
+    def _check_has_effect(self) -> Self:
+        hint = "omitted settings are unchanged; write image: {shop/web:1: {healthy: never}}"
+        if not self.root:
+            raise invalid("E102", "'image' needs an image and the settings to change", hint)
+        for name, change in self.root.items():
+            if _is_empty(change):
+                raise invalid("E102", f"no setting of '{name}' is changed", hint, key=name)
+        return self
 
     @classmethod
     def __get_pydantic_json_schema__(
@@ -1002,6 +1086,7 @@ Action: TypeAlias = (
     | RaftRequest
     | Heal
     | DiskFault
+    | MemoryFault
     | ClockFault
     | ChangeImages
     | Push

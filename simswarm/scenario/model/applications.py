@@ -28,9 +28,13 @@ NEEDS_TIMEOUT = 5 * SECOND
 """The default time that a starting container waits for its dependencies before it exits."""
 SHORTEST_PERIOD = 10 * MILLISECOND
 """The minimum interval of proxy polls and load balancer checks, which keeps runs fast enough."""
+POLL_INTERVAL = 15 * SECOND
+"""The default interval of a proxy's polls, which is also Traefik's default."""
+ANY_NETWORK = "any"
+"""The value of `resolve.network` that makes a proxy choose a random network for each task."""
 
 Retries = Annotated[Integer, Field(ge=0, le=100)]
-Resolve = Annotated[
+Interval = Annotated[
     Literal["always", "once"] | int, DurationOrKeyword("always", "once", shortest=SHORTEST_PERIOD)
 ]
 
@@ -61,6 +65,35 @@ class Call(ShorthandModel):
         return (self.any_of or ()) if self.to is None else (self.to,)
 
 
+class Resolve(ShorthandModel):
+    """The way in which a task finds the addresses of the services that it calls."""
+
+    short: ClassVar[str] = "every"
+    every: Interval | None = None
+    """`always`: a DNS lookup for each call. `once`: one lookup at startup. A duration: the interval
+    at which the task polls the swarm's list of running tasks.
+    """
+    network: Text | None = None
+    """The network on which a poll takes each task's address, or `any` for a random network."""
+    asks: Literal["socket", "managers"] | None = None
+    """`socket`: a poll goes to the engine of one node, which must be a manager. `managers`: a poll
+    succeeds from any node that reaches the leader.
+    """
+
+    @model_validator(mode="after")
+    def _has_poll_settings_only_if_polling(self) -> Self:
+        if not self.is_polling and (self.network or self.asks):
+            key = "network" if self.network else "asks"
+            message = f"'{key}' applies only to polling, not to 'every: {self.every}'"
+            raise invalid("E125", message, "set 'every' to a duration such as 15s", key=key)
+        return self
+
+    @property
+    def is_polling(self) -> bool:
+        """True if the task polls for tasks instead of using DNS."""
+        return not isinstance(self.every, str)
+
+
 class Quorum(FrozenModel):
     """A group of services that serve requests only while a majority of members is connected."""
 
@@ -89,12 +122,10 @@ class Application(FrozenModel):
     capacity: Positive | None = None
     """The number of requests that a task handles concurrently; others queue. Default: no limit."""
     resolve: Resolve | None = None
-    """The service discovery mode. `always` (the default): a DNS lookup for each call. `once`: one
-    lookup at startup. A duration: poll the managers' list of running tasks at this interval.
-    """
-    retries: Retries = 0
-    """The number of retries after a failed call, as long as time remains."""
+    """The service discovery mode. Default: inferred for Traefik, otherwise `always`."""
+    retries: Retries | None = None
+    """The number of retries after a failed call, as long as time remains; default: 0."""
     state: State | None = None
-    """The kind of state that the service keeps. Default: `volume` if it writes to a named volume,
-    or to a bind mount for data.
+    """The kind of state that the service keeps. Default: `volume` if a named volume or a bind
+    mount holds its data.
     """

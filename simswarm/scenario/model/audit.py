@@ -1,4 +1,4 @@
-"""Models for the `audit` section, which configures `simswarm audit` and is ignored by runs."""
+"""Models for the `audit` section, which configures `simswarm audit`. Runs use only `shared`."""
 
 from typing import Literal
 

@@ -110,6 +110,7 @@ class Event(SourceLocatedModel):
     raft: actions.RaftRequest | None = None
     heal: actions.Heal | None = None
     disk: actions.DiskFault | None = None
+    memory: actions.MemoryFault | None = None
     clock: actions.ClockFault | None = None
     image: actions.ChangeImages | None = None
     push: actions.Push | None = None

@@ -77,6 +77,8 @@ EXPLANATIONS: dict[str, str] = {
     "E182": "The service can't have this role. A proxy must be a single service with a published "
     "port, other than the flow's `to`. A quorum member can't be a job, and can belong to only one "
     "quorum.",
+    "E183": "No service uses a network of this name. Write the name that `docker network ls` "
+    "shows, with the prefix of a named stack, or `any`.",
     "W201": "The expectation can't pass with these settings: an election takes at least "
     "`election_tick` ticks, 10 s with Swarm's defaults.",
     "W202": "An even number of managers tolerates no more failures than one manager fewer, and an "
@@ -117,6 +119,8 @@ EXPLANATIONS: dict[str, str] = {
     "Names include registry and tag; there are no patterns.",
     "W225": "The swarm accepts the service, but the engine of each node refuses its containers: "
     "every task is rejected or fails.",
+    "W226": "The image's declared `memory` exceeds the service's memory limit, or the memory of "
+    "every node on which the service may run: the kernel will kill its containers.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "
     "networks, and an image with `listen: never` accepts no connections.",
     "W231": "Several services have this name on one network, so a call can reach any of them. "
@@ -125,6 +129,21 @@ EXPLANATIONS: dict[str, str] = {
     "and `unhealthy` has no effect if the health check is disabled.",
     "W233": "The service refers to several members of a quorum, and a required call was inferred "
     "for each of them. Most clients need only one member.",
+    "W240": "Nothing names the network on which Traefik reaches this service. At each poll, "
+    "Traefik takes each task's address on a random network, including `ingress`, and requests to "
+    "an address that it can't reach time out.",
+    "W241": "Traefik can't reach the service on the network that is named, or on any network. The "
+    "name must be the one that `docker network ls` shows, with the stack's prefix.",
+    "W242": "Traefik needs a manager's Docker API to list services. On a worker's socket, without "
+    "a socket, or with an endpoint that doesn't exist, it has no routes.",
+    "W243": "Traefik creates no route from these labels. Its Swarm provider reads only the labels "
+    "under `deploy`, and needs a label with the service's port.",
+    "W250": "Two servers can use one data directory at the same time: during a start-first "
+    "update, as replicas, or as two services. This damages the data, or the second server exits.",
+    "W251": "The service has a volume, but not where its program stores data, so each new task "
+    "starts empty. A mount of a parent directory doesn't help if the image declares a VOLUME.",
+    "W252": "The program lists services or nodes through the Docker socket, and only a manager "
+    "responds to these requests.",
 }
 _NOT_YET = {
     "301": "This part of the scenario format is not supported yet.",

@@ -210,7 +210,9 @@ def build_container_details(request: ApiRequest, container: LocalContainer) -> J
         "State": {
             "Status": _get_container_status(state),
             "Running": state.running,
-            **_map_names_to_value("Paused Restarting OOMKilled Dead", False),
+            **_map_names_to_value("Paused Restarting", False),
+            "OOMKilled": state.is_oom_killed,
+            "Dead": False,
             "Pid": int(state.running),
             "ExitCode": state.exit_code or 0,
             "Error": "",
@@ -256,7 +258,7 @@ def build_container_details(request: ApiRequest, container: LocalContainer) -> J
 
 
 def build_container_stats(request: ApiRequest, container: LocalContainer) -> Json:
-    """Return the `docker stats` data: the container's limits, and usage counters of 0."""
+    """Return the `docker stats` data: limits, declared memory usage, and other counters of 0."""
     machine = request.host.config.description.resources
     cpus = max(1, machine.nano_cpus // 10**9)
     times = _map_names_to_value("total_usage usage_in_kernelmode usage_in_usermode", 0)
@@ -271,6 +273,7 @@ def build_container_stats(request: ApiRequest, container: LocalContainer) -> Jso
     }
     limit = container.state.config.memory_bytes or machine.memory_bytes
     memory |= _map_names_to_value("hierarchical_memory_limit hierarchical_memsw_limit", limit)
+    used = container.state.get_memory(request.now)
     traffic = (f"{way}_{name}" for way in ("rx", "tx") for name in _NETWORK_COUNTERS.split())
     return {
         "blkio_stats": {f"{name}_recursive": [] for name in _DISK_COUNTERS.split()},
@@ -278,7 +281,7 @@ def build_container_stats(request: ApiRequest, container: LocalContainer) -> Jso
         "storage_stats": {},
         "cpu_stats": cpu,
         "precpu_stats": cpu,
-        "memory_stats": {"usage": 0, "max_usage": 0, "stats": memory, "limit": limit},
+        "memory_stats": {"usage": used, "max_usage": used, "stats": memory, "limit": limit},
         "networks": {"eth0": dict.fromkeys(traffic, 0)},
     }
 

@@ -5,6 +5,7 @@ Source: moby api/server/router/network and daemon/network.go, and recorded respo
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -18,8 +19,9 @@ from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.dates import parse_timestamp
 from simswarm.docker.client.filters import NETWORKS, FilterPredicate, apply_filters
 from simswarm.docker.client.new_networks import check_network
-from simswarm.docker.errors import Refusal
+from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.docker.flags import BadValue
+from simswarm.scenario.model import actions
 from simswarm.serve.endpoints import network_views as views
 from simswarm.serve.endpoints.container_views import find_container
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
@@ -32,6 +34,8 @@ from simswarm.swarm.model.networks import (
     IpamConfig,
     NetworkSpec,
     Subnet,
+    format_overlap_error,
+    has_overlap,
     parse_subnet,
 )
 from simswarm.swarm.wire.control import CreateNetwork, NetworkResult, Removed, RemoveNetwork
@@ -146,6 +150,7 @@ async def _create_network(request: ApiRequest) -> Response:
     spec = parse_network_spec(body)
     check_network(spec)
     if body["ConfigOnly"] or (driver != OVERLAY and body["Scope"] != "swarm"):
+        await _occupy_subnets(request, body, existing)
         id = request.daemon.generate_id()
         views.add_local_network(request, id, _assign_subnet(body, existing))
         created = views.summarize_network(request.daemon.networks[id])
@@ -159,18 +164,35 @@ async def _create_network(request: ApiRequest) -> Response:
     return json_response({"Id": id, "Warning": ""}, 201)
 
 
+async def _occupy_subnets(request: ApiRequest, body: Json, existing: list[Json]) -> None:
+    """Take a local network's explicit subnets on its node, or raise `ApiError` if one is taken.
+
+    The subnets affect tasks, so the network is also created in the simulation, and recorded.
+    """
+    if body["ConfigOnly"] or "Config" not in body.get("IPAM", {}):
+        return
+    subnets = [str(subnet) for subnet in _collect_subnets([body])]
+    local = [item for item in existing if item["Scope"] == "local" and not item["ConfigOnly"]]
+    taken = [str(subnet) for subnet in _collect_subnets(local)]
+    for copy in request.session.runner.simulation.view.network_copies(request.name):
+        taken += copy.occupied_subnets
+    if has_overlap(subnets, taken):
+        raise ApiError(403, format_overlap_error(request.host.engine.machine.rules))
+    if subnets:
+        flags = [f"--subnet={subnet}" for subnet in subnets]
+        await _run_network_command(request, "create", *flags, body["Name"])
+
+
+async def _run_network_command(request: ApiRequest, *words: str) -> None:
+    line = shlex.join(("--host", request.name, "network", *words))
+    done = await request.session.run_docker(actions.Docker(command=line))
+    if done.error:
+        raise ApiError(500, done.error.removeprefix(FROM_DAEMON))
+
+
 def _assign_subnet(body: Json, existing: list[Json]) -> Json:
-    """Assign a free subnet to a local network that has none; refuse overlapping subnets."""
-    if body["ConfigOnly"] or not body.get("EnableIPv4", True):
-        return body
-    if "Config" in body.get("IPAM", {}):
-        local = [item for item in existing if item["Scope"] == "local" and not item["ConfigOnly"]]
-        if any(
-            own.overlaps(other)
-            for own in _collect_subnets([body])
-            for other in _collect_subnets(local)
-        ):
-            raise ApiError(403, "Pool overlaps with other one on this address space")
+    """Assign a free subnet to a local network that has none."""
+    if body["ConfigOnly"] or not body.get("EnableIPv4", True) or "Config" in body.get("IPAM", {}):
         return body
     taken = _collect_subnets(existing)
     for subnet in _LOCAL_POOLS:
@@ -205,7 +227,10 @@ async def _delete_network(request: ApiRequest, network: Json) -> None:
         raise ApiError(403, f"error while removing network: {reason}")
     if network["Scope"] == "swarm":
         await request.ask(RemoveNetwork(id), Removed)
-    elif request.daemon.networks.pop(id, None) is not None:
+        return
+    if name in request.host.engine.networks:
+        await _run_network_command(request, "rm", name)
+    if request.daemon.networks.pop(id, None) is not None:
         request.daemon.emit_network_event("destroy", views.summarize_network(network), request.wall)
 
 

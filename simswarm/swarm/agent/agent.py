@@ -109,6 +109,11 @@ class Agent:
         """The tasks assigned to this node."""
         return self._database.tasks.values()
 
+    @property
+    def unstored_tasks(self) -> Collection[str]:
+        """The ids of the tasks whose status isn't reported, because the disk had no space."""
+        return self._database.unstored
+
     def task(self, id: str) -> Task | None:
         """Return the task with this id, or None if the worker doesn't manage such a task."""
         return self._worker.task(id)
@@ -153,6 +158,10 @@ class Agent:
                 self._worker.on_result(result.id, result.outcome)
             self.finish()
 
+    def set_local_subnets(self, subnets: tuple[str, ...]) -> None:
+        """Reject future tasks whose networks overlap with these subnets of node-local networks."""
+        self._worker.set_local_subnets(subnets)
+
     def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
         if not self._stopped:
             if isinstance(occurrence, ContainerLogBatch):
@@ -167,7 +176,17 @@ class Agent:
             self.finish()
 
     def on_written(self, token: Token) -> None:
-        self._database.on_written(token)
+        stored_at_last = self._database.on_written(token)
+        if stored_at_last and not self._stopped:
+            for task in stored_at_last:
+                self._worker.report(task)
+            self.finish()
+
+    def on_disk_full(self, token: Token) -> None:
+        """Continue after a write to the task database has found no space."""
+        if not self._stopped:
+            self._worker.on_disk_full(token)
+            self.finish()
 
     def update_description(self, description: NodeDescription) -> None:
         """Register with the managers again, to send them the node's changed description."""

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
-from simswarm.swarm.base.effects import Field, Outbox
+from simswarm.swarm.base.effects import Outbox
 from simswarm.swarm.base.engine import (
     CallVolumePlugin,
     ContainerConfig,
@@ -47,7 +47,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind, fingerprint
 from simswarm.swarm.model.specs import ContainerSpec
-from simswarm.swarm.model.volumes import CLUSTER, find_node_local_data
+from simswarm.swarm.model.volumes import CLUSTER
 from simswarm.swarm.wire.dispatcher import (
     AssignmentChange,
     Assignments,
@@ -280,27 +280,6 @@ def build_container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:
             ContainerMount(mount.kind, mount.source, mount.target, mount.read_only, options)
         )
     return tuple(mounts)
-
-
-def build_data_trace_fields(task: Task, node: NodeDescription) -> dict[str, Field]:
-    """Return the fields of a `task.data` trace record, or {} if the task has no node-local data.
-
-    Raises:
-        InvalidSpec: a template in the spec can't be expanded.
-    """
-    if not task.spec.container.mounts:
-        return {}
-    data = find_node_local_data(expand_templates(task, node).mounts)
-    if not (data.volumes or data.folders or data.unnamed):
-        return {}
-    return {
-        "task": task.id,
-        "service": task.service_name,
-        "slot": task.slot or None,
-        "volumes": data.volumes,
-        "folders": data.folders,
-        "unnamed": data.unnamed,
-    }
 
 
 def get_stop_grace_period(task: Task) -> Duration:

@@ -7,6 +7,7 @@ conflict with a new network:
     same name      the new network's tasks stay STARTING until the copy is gone
     same addresses they are REJECTED
 
+A task is also REJECTED if one of its networks overlaps with a node-local network, such as a bridge.
 Copies are kept in memory only.
 
 Source: moby daemon/cluster/executor/container (adapter.go: createNetworks, removeNetworks;
@@ -20,11 +21,10 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Outbox
-from simswarm.swarm.model.networks import Attachment, parse_subnet
+from simswarm.swarm.model.networks import Attachment, format_overlap_error, has_overlap
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.model.versions import Rules
 
-POOL_OVERLAPS = "Pool overlaps with other one on this address space"
 _PREDEFINED = ("bridge", "host")
 
 
@@ -40,6 +40,8 @@ class NetworkCopies:
 
     def __init__(self, out: Outbox) -> None:
         self._out = out
+        self.local_subnets: tuple[str, ...] = ()
+        """The subnets of the node-local networks."""
         self._copies: dict[str, _NetworkCopy] = {}
         """The local copies, by network id."""
         self._conflicting_names: set[str] = set()
@@ -58,9 +60,9 @@ class NetworkCopies:
                 if any(other.name == network.name for other in others):
                     self._conflicting_names.add(network.name)
                     continue
-                if any(_subnets_overlap(network, other) for other in others):
-                    prefix = "invalid pool request: " if rules.invalid_pool_request else ""
-                    return prefix + POOL_OVERLAPS
+                taken = [address for other in others for address in other.addresses]
+                if has_overlap(network.addresses, (*taken, *self.local_subnets)):
+                    return format_overlap_error(rules)
                 self._copies[network.network_id] = _NetworkCopy(network)
                 self._trace_network_action(network, "create")
             self._copies[network.network_id].tasks.add(task.id)
@@ -107,11 +109,3 @@ class NetworkCopies:
 
 def _list_swarm_networks(task: Task) -> list[Attachment]:
     return [network for network in task.networks if network.name not in _PREDEFINED]
-
-
-def _subnets_overlap(first: Attachment, second: Attachment) -> bool:
-    return any(
-        own is not None and other is not None and own.overlaps(other)
-        for own in map(parse_subnet, first.addresses)
-        for other in map(parse_subnet, second.addresses)
-    )

@@ -349,6 +349,8 @@ class Reporter:
     _node_id: str
     _waiting: dict[str, TaskStatus] = field(default_factory=dict)
     _sent: tuple[str, TaskStatus] | None = None
+    _sent_after: Token = 0
+    """The write for which the in-flight report waits."""
     _request: int = 0
     _released: dict[str, None] = field(default_factory=dict)
     """The ids of unmounted cluster volumes to report to the managers."""
@@ -382,7 +384,7 @@ class Reporter:
             return
         task_id = next(iter(self._waiting))
         status = self._waiting.pop(task_id)
-        self._sent = (task_id, status)
+        self._sent, self._sent_after = (task_id, status), after
         self._request += 1
         report = UpdateTaskStatus(self._node_id, session.id, self._request, ((task_id, status),))
         self._out.send(session.target, report, Channel.CONTROL, after)
@@ -393,6 +395,11 @@ class Reporter:
         if self._sent is not None and request == self._request:
             self._sent = None
             self._out.cancel_timer(REPORT_TIMER)
+
+    def on_write_failed(self, token: Token) -> None:
+        """Requeue the in-flight report if it was dropped, because it waited for this write."""
+        if token == self._sent_after:
+            self.on_session_lost()
 
     def on_session_lost(self) -> None:
         """Requeue the in-flight report, unless a newer status is waiting."""

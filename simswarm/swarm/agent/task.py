@@ -69,6 +69,7 @@ from simswarm.swarm.model.objects import (
     are_tasks_equivalent,
     is_terminal,
 )
+from simswarm.swarm.model.versions import get_version_rules
 
 LOST_EXIT_CODE = 255
 """Exit code of a container that was running when its machine went down."""
@@ -203,6 +204,7 @@ class TaskManager:
     _pending_command_id: int = 0
     _pause: Pause = Pause.NONE
     _pulled: bool = False
+    _pull_error: str = ""
     _start_phase: Start = Start.PLAIN
     _exit: tuple[int, str] | None = None
     """Exit code and cause, once the container has exited."""
@@ -311,6 +313,7 @@ class TaskManager:
         match command:
             case PullImage():
                 self._pulled = True
+                self._pull_error = outcome.error if isinstance(outcome, Failed) else ""
             case CreateContainer():
                 self._on_created(outcome)
             case StartContainer():
@@ -499,6 +502,8 @@ class TaskManager:
             self._container, self._container_exists, self._stopped = outcome.container, True, True
         elif not self._is_terminating():
             missing = f"No such image: {self.task.spec.container.image}"
+            if get_version_rules(self._host.node.engine_version).pull_error_is_reported:
+                missing = self._pull_error or missing
             self._fail_task(missing if outcome.missing else outcome.error)
 
     def _on_started(self, outcome: Outcome) -> None:

@@ -7,12 +7,17 @@ Invariants:
     I1. After a restart, a task has the last recorded status, never an older one.
     I2. A status is recorded before it is reported: reports wait for `token`.
     I3. Any prefix of the writes, as a crash may leave it, is a state that this node was once in.
+    I4. A new task that didn't fit on a full disk is kept only in memory (`unstored`), until the
+        managers change it. The other records of the failed write are written again.
 
 Source: swarmkit agent/storage.go (there a bolt file; its field `assigned` corresponds to presence
 in this file).
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
 
 import msgspec
 
@@ -53,6 +58,17 @@ _encode = msgspec.msgpack.Encoder().encode
 _decoder = msgspec.msgpack.Decoder(DatabaseRecord)
 
 
+def count_stored_tasks(records: Iterable[bytes]) -> int:
+    """Return the number of tasks in a database file with these records."""
+    ids: dict[str, None] = {}
+    for record in map(_decoder.decode, records):
+        if isinstance(record, TaskAssigned):
+            ids[record.task.id] = None
+        elif isinstance(record, TaskDropped):
+            ids.pop(record.task_id, None)
+    return len(ids)
+
+
 class TaskDatabase:
     """The node's tasks, in memory and on disk."""
 
@@ -71,51 +87,84 @@ class TaskDatabase:
         """The records of this step, by kind and task; a later record replaces an earlier one."""
         self._record_count = 0
         """Number of records in the file."""
+        self.unstored: dict[str, None] = {}
+        """The ids of the tasks that are missing from the file, because the disk was full."""
+        self._added: dict[str, Task] = {}
+        """The tasks that this step adds to the file, as they were assigned, by id."""
+        self._added_by_write: dict[Token, dict[str, Task]] = {}
+        self._needs_rewrite = False
         for payload in recover(content, TASKS_FILE).records:
             self._replay_record(payload)
 
     def put(self, task: Task) -> None:
         """Record a task with its status."""
+        if task.id not in self.tasks or task.id in self.unstored:
+            self._added[task.id] = task
         self.tasks[task.id] = task
         self._pending.pop(("status", task.id), None)
         self._pending.pop(("task", task.id), None)
         self._pending["task", task.id] = TaskAssigned(task)
 
     def put_status(self, task_id: str, status: TaskStatus) -> bool:
-        """Record a task's status; return False if the task isn't assigned to this node."""
+        """Record a task's status; return False if the task isn't in the file."""
         task = self.tasks.get(task_id)
         if task is None:
             return False
         self.tasks[task_id] = replace(task, status=status)
+        if task_id in self.unstored:
+            return False
         self._pending["status", task_id] = StatusChanged(task_id, status)
         return True
 
     def drop(self, task_id: str) -> None:
         """Record that a task is no longer assigned."""
         if self.tasks.pop(task_id, None) is not None:
+            self.unstored.pop(task_id, None)
             self._pending.pop(("status", task_id), None)
             self._pending.pop(("task", task_id), None)
             self._pending["drop", task_id] = TaskDropped(task_id)
 
     def flush(self) -> None:
         """Write the pending records, and compact the file if most of it is obsolete."""
-        if not self._pending:
+        if not (self._pending or self._needs_rewrite):
             return
         self._record_count += len(self._pending)
-        if self._record_count > 3 * len(self.tasks) + _OBSOLETE_RECORDS_ALLOWED:
+        record_limit = 3 * len(self.tasks) + _OBSOLETE_RECORDS_ALLOWED
+        if self._needs_rewrite or self._record_count > record_limit:
             mode = WriteMode.REPLACE
-            records = tuple(_encode(TaskAssigned(task)) for task in self.tasks.values())
-            self._record_count = len(records)
+            retried = dict.fromkeys(chain(self._added, *self._added_by_write.values()))
+            stored = (
+                task for id, task in self.tasks.items() if id not in self.unstored or id in retried
+            )
+            records = tuple(_encode(TaskAssigned(task)) for task in stored)
+            self._record_count, self._needs_rewrite = len(records), False
         else:
             mode = WriteMode.APPEND
             records = tuple(map(_encode, self._pending.values()))
         self._pending.clear()
         self.token = self._out.write(TASKS_FILE, mode, records, DATABASE_OWNER)
+        if self._added:
+            self._added_by_write[self.token], self._added = self._added, {}
 
-    def on_written(self, token: Token) -> None:
-        """Note that a write is durable. Writes to one file become durable in order."""
+    def on_written(self, token: Token) -> list[Task]:
+        """Note that a write is durable, and return the unstored tasks that it has stored at last.
+
+        Writes to one file become durable in order.
+        """
         if token == self.token:
             self.token = 0
+        ids = [id for id in self._added_by_write.pop(token, ()) if id in self.unstored]
+        for id in ids:
+            del self.unstored[id]
+        return [self.tasks[id] for id in ids]
+
+    def on_disk_full(self, token: Token) -> list[Task]:
+        """Note that a write found no space, and return its new tasks as they were assigned."""
+        added = self._added_by_write.pop(token, {})
+        ids = [id for id in added if id in self.tasks and id not in self.unstored]
+        self.unstored.update(dict.fromkeys(ids))
+        self._needs_rewrite = True
+        return [added[id] for id in ids]
 
     def _replay_record(self, payload: bytes) -> None:
         try:

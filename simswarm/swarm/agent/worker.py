@@ -10,6 +10,8 @@ Invariants:
     I2. A status is recorded before it is reported; for tasks that are no longer assigned, neither
         happens.
     I3. The remains of a removed task are cleaned up before the same task can be started again.
+    I4. A task that didn't fit into the database is worked on as usual, but its last reported state
+        is ACCEPTED. That lasts until the managers change the task and it fits, or the node reboots.
 
 Source: swarmkit agent/worker.go. One addition: after the first complete set, containers of unknown
 tasks are removed, which cleans up a node that has lost its database.
@@ -24,13 +26,12 @@ from simswarm.swarm.agent.container import (
     VOLUME_OWNER,
     NodeDependencies,
     NodeVolumes,
-    build_data_trace_fields,
 )
 from simswarm.swarm.agent.network_copies import NetworkCopies
 from simswarm.swarm.agent.session import Reporter
 from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.agent.taskdb import TaskDatabase
-from simswarm.swarm.base.effects import Outbox, TimerKey
+from simswarm.swarm.base.effects import Outbox, TimerKey, Token
 from simswarm.swarm.base.engine import (
     ContainerDied,
     ContainerEventPayload,
@@ -38,7 +39,6 @@ from simswarm.swarm.base.engine import (
     ContainerHealthPending,
     ContainerInfo,
     ContainerUnhealthy,
-    CreateContainer,
     Done,
     EngineCommand,
     ListContainers,
@@ -53,6 +53,7 @@ from simswarm.swarm.model.objects import (
     NodeDescription,
     Task,
     TaskState,
+    TaskStatus,
     are_tasks_equivalent,
     is_terminal,
 )
@@ -124,9 +125,26 @@ class Worker:
         self._list_command = self._out.run_engine(ListContainers(), TASK_OWNER)
 
     def report_all_statuses(self) -> None:
-        """Report the status of every task."""
+        """Report the status of every stored task."""
         for task in self._database.tasks.values():
-            self._reporter.put(task.id, task.status)
+            if task.id not in self._database.unstored:
+                self._reporter.put(task.id, task.status)
+
+    def on_disk_full(self, token: Token) -> None:
+        """Stop reporting the new tasks of a database write that found no space.
+
+        Swarm reports ACCEPTED before it commits the write. It discards later statuses, because the
+        task isn't in its database.
+        """
+        tasks = self._database.on_disk_full(token)
+        self._reporter.on_write_failed(token)
+        if tasks:
+            self._out.observe("worker.unstored", tasks=tuple(task.id for task in tasks))
+        for task in tasks:
+            self._reporter.forget(task.id)
+            if task.status.state < TaskState.ACCEPTED:
+                accepted = TaskStatus(TaskState.ACCEPTED, self.timestamp(), "accepted")
+                self._reporter.put(task.id, accepted)
 
     def assign(self, message: Assignments) -> None:
         """Apply a complete or incremental assignment message."""
@@ -235,10 +253,6 @@ class Worker:
 
     def run(self, manager: TaskManager, command: EngineCommand) -> int:
         """Run an engine command for a task manager."""
-        if isinstance(command, CreateContainer) and (
-            data := build_data_trace_fields(manager.task, self.node)
-        ):
-            self._out.observe("task.data", **data)
         if isinstance(command, PullImage):
             self._out.observe("worker.pull", task=manager.task.id, image=command.image)
         id = self._out.run_engine(command, TASK_OWNER)
@@ -257,6 +271,10 @@ class Worker:
 
     def on_running_without_service_binding(self, task: Task) -> None:
         self._out.observe("task.unbound", task=task.id, service=task.service_name, slot=task.slot)
+
+    def set_local_subnets(self, subnets: tuple[str, ...]) -> None:
+        """Reject future tasks whose networks overlap with these subnets of node-local networks."""
+        self._networks.local_subnets = subnets
 
     def create_networks(self, task: Task) -> str:
         return self._networks.create(task, get_version_rules(self.node.engine_version))

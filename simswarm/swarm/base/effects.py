@@ -27,7 +27,7 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
-from simswarm.swarm.base.engine import ContainerEventPayload, EngineCommand, Outcome
+from simswarm.swarm.base.engine import ContainerEventPayload, EngineCommand, LocalSubnets, Outcome
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.values import Value
 
@@ -40,6 +40,8 @@ Field: TypeAlias = str | int | float | bool | tuple[str | int | float, ...] | No
 STREAM_QUEUE_LIMIT = 4096
 """Maximum number of messages that wait for one peer on one channel.
 Source: swarmkit manager/state/raft/transport/peer.go."""
+NO_SPACE = "No space left on device"
+"""The end of the error of a write that failed because the disk is full."""
 
 
 class Channel(IntEnum):
@@ -141,9 +143,9 @@ class EngineResult(Value, frozen=True, tag="engine-result"):
 
 
 class EngineEvent(Value, frozen=True, tag="engine-event"):
-    """An asynchronous container event, such as an exit, that is not the result of a command."""
+    """An engine event, such as a container's exit, that is not the result of a command."""
 
-    occurrence: ContainerEventPayload
+    occurrence: ContainerEventPayload | LocalSubnets
 
 
 class Posted(Value, frozen=True, tag="posted"):

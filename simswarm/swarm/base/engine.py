@@ -388,6 +388,12 @@ class ContainerLogBatch(ContainerRef, frozen=True, tag=3):
     lines: tuple[LogLine, ...]
 
 
+class LocalSubnets(Value, frozen=True, tag="local-subnets"):
+    """An engine event: all the subnets that node-local networks, such as bridges, now occupy."""
+
+    subnets: tuple[str, ...] = ()
+
+
 ContainerEventPayload = (
     ContainerDied | ContainerUnhealthy | ContainerHealthPending | ContainerLogBatch
 )

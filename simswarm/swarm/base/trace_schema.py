@@ -204,6 +204,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "the leader sent these tasks, which are in the state assigned, to their node",
         ),
         Kind("worker.accepted", "tasks", "a node received these new tasks, and stored them"),
+        Kind(
+            "worker.unstored",
+            "tasks",
+            "a node couldn't store these new tasks on its full disk, so it reports no state after "
+            "accepted for them",
+        ),
         Kind("worker.pull", "task image", "a node asked its engine to pull the image of a task"),
         Kind(
             "task.unbound",
@@ -219,10 +225,15 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "task.data",
-            "task service slot volumes folders unnamed",
-            "a container is created that uses data of its node, which a task on another node "
-            "doesn't have: named volumes of the local driver, directories (writable bind "
-            "mounts), and the targets of volumes without a name",
+            "task service slot volumes folders unnamed unmounted",
+            "a container has started with data that a task on another node doesn't have: named "
+            "volumes of the local driver, directories (writable bind mounts), the targets of "
+            "volumes without a name, and the program's data directories that are on no mount",
+        ),
+        Kind(
+            "data.conflict",
+            "task service other message",
+            "a server has started in a data directory that the server of the task `other` is using",
         ),
         Kind(
             "volume.existing",
@@ -275,6 +286,20 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "null without a health check, false until its first success; `listening` with start: "
             "false; `digest` with start, only if the image name has no digest and the tag no "
             "longer refers to its original image",
+        ),
+        Kind(
+            "memory.usage",
+            "used growth total",
+            "the memory in use on a machine changes, in bytes; from now on it grows by `growth` "
+            "per second. Only for machines on which declared memory is used",
+        ),
+        Kind(
+            "memory.kill",
+            "task service slot image cause used limit neighbours other",
+            "the kernel kills a container that needs `used` bytes; `die` follows. `cause` is limit "
+            "if `limit` is the container's own, or node if it is the machine's memory. With node: "
+            "`neighbours` are the other containers, each `NAME=BYTES`, and `other` is the usage of "
+            "processes outside containers",
         ),
         Kind(
             "engine.network",
@@ -360,6 +385,11 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "targets slow full error failing slower corrupt",
             "the new state of a node's disk, or (`corrupt`) a durable record was damaged. Only "
             "fields that were set are present",
+        ),
+        Kind(
+            "memory.fault",
+            "targets used",
+            "processes outside containers use `used` bytes of the machine's memory from now on",
         ),
         Kind(
             "clock.fault",
@@ -507,6 +537,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "task service slot image name effect error",
             "a container's dependency `name` didn't respond: it will `exit`, or fails a health "
             "check (`unhealthy`)",
+        ),
+        Kind(
+            "application.overloaded",
+            "task service slot image timeout queued",
+            "a health check timed out after `timeout` seconds in the queue of its container, in "
+            "which `queued` requests are waiting",
         ),
         Kind(
             "connection.broken",

@@ -12,8 +12,10 @@ The allocator is in `manager/allocator`, and `gossip` distributes the addresses 
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Collection, Iterable
 
 from simswarm.swarm.base.values import Labels, Value, label
+from simswarm.swarm.model.versions import Rules
 
 PREDEFINED_LABEL = "com.docker.swarm.predefined"
 """The label of networks that exist on every node. Source: swarmkit networkallocator.go."""
@@ -137,6 +139,21 @@ class VirtualAddress(Value, frozen=True):
 def extract_service_name(name: str) -> str:
     """Return the service name or alias in a DNS name, such as `db` for `tasks.DB`."""
     return name.lower().removeprefix("tasks.")
+
+
+def has_overlap(first: Iterable[str], second: Collection[str]) -> bool:
+    """Return True if two groups of subnets, or of addresses with a prefix, share an address."""
+    return any(
+        own is not None and other is not None and own.overlaps(other)
+        for own in map(parse_subnet, first)
+        for other in map(parse_subnet, second)
+    )
+
+
+def format_overlap_error(rules: Rules) -> str:
+    """Return the engine's error for a network whose subnet is taken on the node."""
+    prefix = "invalid pool request: " if rules.invalid_pool_request else ""
+    return f"{prefix}Pool overlaps with other one on this address space"
 
 
 def parse_subnet(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:

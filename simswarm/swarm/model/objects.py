@@ -385,6 +385,12 @@ class Network(Value, frozen=True, tag=5):
         return () if self.addresses is None else self.addresses.subnets
 
     @property
+    def occupied_subnets(self) -> tuple[str, ...]:
+        """The subnets that no other network can use on a node that has this network."""
+        is_config_only = self.spec.driver_name == "null"
+        return () if is_config_only else tuple(item.subnet for item in self.subnets)
+
+    @property
     def vxlan_ids(self) -> str:
         """The allocated VXLAN ids, one per subnet, separated by commas."""
         return "" if self.state is None else label(self.state.options, VXLAN_IDS) or ""

@@ -51,6 +51,7 @@ class Rules(Value, frozen=True):
     logentries_is_removed: bool = False
     oom_score: bool = False
     ipv6_subnets_fail: bool = False
+    pull_error_is_reported: bool = False
 
 
 SINCE: Mapping[str, Version] = {
@@ -72,6 +73,7 @@ SINCE: Mapping[str, Version] = {
     "ipv6_subnets_fail": (27, 0),  # moby's defaultipam/allocator.go at v27.0.1; seen on 28.5.2
     "interfaces_added_last": (28, 0),  # moby daemon/start_linux.go
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
+    "pull_error_is_reported": (29, 7),  # moby/moby#52698, moby/moby#53212
     "check_ends_start_period": (29, 8),  # moby/moby#52317
 }
 """The first Docker Engine version with each rule. `docs/model-card.md` describes the rules."""

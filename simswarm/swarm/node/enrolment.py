@@ -39,10 +39,11 @@ from simswarm.swarm.node.credentials import (
     build_credentials,
     encode_credentials,
 )
+from simswarm.swarm.node.refusals import INVALID_MANAGER_TEXT, INVALID_ROOT_TEXT
 from simswarm.swarm.pki.certificates import compute_root_digest, create_csr, matches_private_key
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.pki.tokens import parse_token
-from simswarm.swarm.pki.verify import Untrusted, get_validity_period, verify
+from simswarm.swarm.pki.verify import Untrusted, format_validity_error, get_validity_period, verify
 from simswarm.swarm.wire import ca
 
 ENROLMENT_OWNER = "enrolment"
@@ -121,14 +122,24 @@ class Enrolment:
     _writes: int = 0
     _wrong_roots: int = 0
     _availability: Availability = Availability.ACTIVE
+    _requires_valid_clock: bool = False
     _newest: Credentials | None = None
     """The newest credentials, which may not be durable yet."""
     _saving: deque[tuple[Token, Credentials]] = field(default_factory=deque)
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
-    def join(self, availability: Availability = Availability.ACTIVE) -> None:
-        """Request the first certificate with the configured join token."""
+    def join(
+        self, availability: Availability = Availability.ACTIVE, *, is_command: bool = False
+    ) -> None:
+        """Request the first certificate with the configured join token.
+
+        Args:
+            availability: The availability of the new node.
+            is_command: True for `docker swarm join`, which fails if the certificates aren't valid
+                on this machine's clock. A machine that joins while it boots keeps trying.
+        """
+        self._requires_valid_clock = is_command
         self._availability = availability
         try:
             parse_token(self._config.join_token)
@@ -189,6 +200,15 @@ class Enrolment:
         if target == self._target and self.phase in (Phase.GET_ROOT, Phase.REQUEST, Phase.WAITING):
             self._back_off("connection lost")
 
+    def on_unverified_response(self, source: Address) -> None:
+        """Fail `docker swarm join` if the manager's certificate can't be verified.
+
+        The root has matched the join token by then, so the cause is the validity period.
+        """
+        is_joining = self._requires_valid_clock and self.credentials is None
+        if is_joining and source == self._target and self.phase is Phase.REQUEST:
+            self._fail_enrolment(INVALID_MANAGER_TEXT)
+
     def receive(self, source: Address, message: ca.FromCA) -> None:
         """Handle a manager's response, unless it doesn't belong to the current request."""
         if source != self._target:
@@ -228,6 +248,29 @@ class Enrolment:
         if before != credentials:
             self._on_credentials_issued(before, credentials)
 
+    def on_disk_full(self, token: Token, error: str) -> bool:
+        """Handle credentials that found no space. Return False if the node can't do without them.
+
+        A renewal is retried later, and new root certificates are used without being stored.
+
+        Source: swarmkit ca/config.go (RenewTLSConfigNow), node/node.go (run).
+        """
+        if self.credentials is None or not self._saving or self._saving[0][0] != token:
+            return False
+        unsaved = self._saving[0][1]
+        if unsaved.new_swarm is not None:
+            return False
+        if unsaved.chain != self.credentials.chain:
+            self._saving.popleft()
+            if not self._saving:  # Otherwise a later write has the same certificate.
+                self._newest = self.credentials
+                self._back_off(error)
+            return True
+        if unsaved.trust == self.credentials.trust:
+            return False
+        self.on_written(token)
+        return True
+
     # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
     def _start_certificate_request(self) -> None:
@@ -259,9 +302,21 @@ class Enrolment:
             else:
                 self._back_off(text)
             return
+        if error := self._find_clock_error(trust):
+            self._fail_enrolment(INVALID_ROOT_TEXT + error)
+            return
         self._trust = trust
         self._out.use_credentials(b"", b"", trust)
         self._request_certificate()
+
+    def _find_clock_error(self, chain: bytes) -> str | None:
+        """Return the error that ends `docker swarm join` if a certificate isn't valid now."""
+        if not self._requires_valid_clock or self.credentials is not None:
+            return None
+        try:
+            return format_validity_error(chain, self._out.now.wall)
+        except Untrusted:
+            return None  # A damaged certificate is not the clock's fault.
 
     def _request_certificate(self) -> None:
         """Request a certificate, or wait for it if the managers have stored the request already.
@@ -283,6 +338,9 @@ class Enrolment:
     def _on_certificate_issued(self, message: ca.CertificateIssued) -> None:
         now = self._out.now.wall
         node_id, self._node_id = self._node_id, ""
+        if clock_error := self._find_clock_error(message.chain):
+            self._fail_enrolment(clock_error)
+            return
         try:
             verified = verify(message.chain, message.trust, now)
         except Untrusted as error:

@@ -261,8 +261,14 @@ class NodeNetworks:
 
     def get_source_address(self, network: str) -> str:
         """Return this node's source address on a network, or "" if it has none there."""
-        client = CLIENT + self._address if self.has_client(network) else ""
-        return self._balancers.get(network, client)
+        return next(iter(self.list_source_addresses(network)), "")
+
+    def list_source_addresses(self, network: str) -> list[str]:
+        """Return the addresses of this node's load balancer and standalone client on a network."""
+        addresses = [self._balancers[network]] if network in self._balancers else []
+        if self.has_client(network):
+            addresses.append(CLIENT + self._address)
+        return addresses
 
     def has_client(self, network: str) -> bool:
         """Return True if a standalone client is attached to the network on this node."""

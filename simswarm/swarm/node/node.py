@@ -15,7 +15,8 @@ Invariants:
     I1. `step` is not re-entered, and the monotonic clock never goes back.
     I2. No input from a peer or client raises an exception: a frame that can't be decoded, or that
         its sender isn't authorized to send, is dropped and traced.
-    I3. A write that fails stops the node, which relies on its writes being durable.
+    I3. A write that fails stops the node, which relies on its writes being durable. Only new
+        tasks and renewed credentials may fail to fit on a full disk.
     I4. A node that can't read its disk sends nothing to its peers until it has left the swarm.
 
 Source: swarmkit node/node.go.
@@ -30,6 +31,7 @@ from simswarm.swarm.agent import Agent
 from simswarm.swarm.agent.agent import AGENT_OWNERS
 from simswarm.swarm.agent.session import Phase as SessionPhase
 from simswarm.swarm.base.effects import (
+    NO_SPACE,
     Address,
     Call,
     CallCancelled,
@@ -49,6 +51,7 @@ from simswarm.swarm.base.effects import (
     Written,
     share_without_interning,
 )
+from simswarm.swarm.base.engine import LocalSubnets
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, StorageCorrupt
 from simswarm.swarm.base.time import Now
@@ -189,6 +192,8 @@ class Node:
             else:
                 text = f"{kind.__name__} from {identity.name}"
                 self._out.observe("net.refused", source=source, message=text)
+                if kind in _FROM_CA and not identity.node_id:
+                    lifecycle.enrolment.on_unverified_response(source)
         elif kind not in _NOT_FOR_MANAGER:
             if lifecycle.manager is None:
                 self._refuse_manager_message(source, message)
@@ -257,7 +262,8 @@ class Node:
             manager.on_disk_write_done(written)
             self._halted = written.error is not None  # The manager has traced the error.
         elif written.error is not None:
-            self._halt_node(f"write or fsync failed: {written.error}")
+            if not (written.error.endswith(NO_SPACE) and self._on_disk_full(written)):
+                self._halt_node(f"write or fsync failed: {written.error}")
         elif owner in AGENT_OWNERS:
             if self.agent is not None:
                 self.agent.on_written(token)
@@ -267,6 +273,14 @@ class Node:
             except StorageCorrupt as damage:
                 self._fail_on_corrupt_disk(damage, self._out.files)
 
+    def _on_disk_full(self, written: Written) -> bool:
+        """Pass on a write that found no space. Return False if the node can't do without it."""
+        if written.owner == ENROLMENT_OWNER:
+            return self.lifecycle.enrolment.on_disk_full(written.token, written.error or "")
+        if written.owner in AGENT_OWNERS and self.agent is not None:
+            self.agent.on_disk_full(written.token)
+        return written.owner in AGENT_OWNERS
+
     def _on_engine_result(self, result: EngineResult) -> None:
         if result.owner in AGENT_OWNERS:
             if self.agent is not None:
@@ -275,7 +289,9 @@ class Node:
             self.manager.on_engine_result(result)
 
     def _on_engine_event(self, event: EngineEvent) -> None:
-        if self.agent is not None:
+        if isinstance(event.occurrence, LocalSubnets):
+            self.lifecycle.on_local_subnets(event.occurrence.subnets)
+        elif self.agent is not None:
             self.agent.on_engine_event(event.occurrence)
 
     def _on_http_response(self, response: Posted) -> None:

@@ -70,6 +70,12 @@ JOIN_TIMEOUT_TEXT = (
     "Timeout was reached before node joined. The attempt to join the swarm will continue in the "
     'background. Use the "docker info" command to see the current swarm status of your node.'
 )
+INVALID_ROOT_TEXT = "error while validating Root CA Certificate: "
+"""The start of the error; the reason follows."""
+INVALID_MANAGER_TEXT = (
+    'rpc error: code = Unavailable desc = connection error: desc = "transport: authentication '
+    'handshake failed: x509: certificate has expired or is not yet valid"'
+)
 _BAD_CERTIFICATE = (
     "error while loading TLS certificate in /var/lib/docker/swarm/certificates/swarm-node.crt: "
 )

@@ -103,6 +103,8 @@ class SwarmLifecycle:
     idle: InactiveReason | None = None
     error: str = ""
     """The reason for `InactiveReason.FAILED`, as `docker info` shows it."""
+    _local_subnets: tuple[str, ...] = ()
+    """The subnets of the engine's node-local networks, which outlive each agent."""
     _config_changes: int = 0
     """The number of configuration changes since the node started."""
     _boots: int = 0
@@ -263,6 +265,7 @@ class SwarmLifecycle:
             self.networks = NodeNetworks(self.config.address, self._out, entropy, tuning)
         self.idle = None
         self._disk = {}
+        self.agent.set_local_subnets(self._local_subnets)
         self.agent.boot()
 
     def _build_node_description(self, credentials: Credentials) -> NodeDescription:
@@ -318,6 +321,12 @@ class SwarmLifecycle:
             self.enrolment.renew(ROLE_CHANGE_DELAY)
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
+
+    def on_local_subnets(self, subnets: tuple[str, ...]) -> None:
+        """Pass the subnets of the engine's node-local networks to this and any later agent."""
+        self._local_subnets = subnets
+        if self.agent is not None:
+            self.agent.set_local_subnets(subnets)
 
     def on_timer(self, key: TimerKey) -> None:
         credentials = self.enrolment.credentials
@@ -443,7 +452,7 @@ class SwarmLifecycle:
                     self._create_swarm()
                 case JoinSwarm(managers, token, availability):
                     self._begin_joining(call.id, with_managers(self.config, managers, token))
-                    self.enrolment.join(availability)
+                    self.enrolment.join(availability, is_command=True)
                 case LeaveSwarm(force):
                     self._leave_swarm(call.id, force=force)
                 case ForceNewCluster():

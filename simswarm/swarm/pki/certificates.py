@@ -373,9 +373,7 @@ def _create_certificate_builder(
     name: x509.Name, public_key: ec.EllipticCurvePublicKey, not_before: Instant, not_after: Instant
 ) -> x509.CertificateBuilder:
     builder = x509.CertificateBuilder().subject_name(name).public_key(public_key)
-    return builder.not_valid_before(_to_datetime(not_before)).not_valid_after(
-        _to_datetime(not_after)
-    )
+    return builder.not_valid_before(to_datetime(not_before)).not_valid_after(to_datetime(not_after))
 
 
 def _create_ca_certificate_builder(
@@ -413,7 +411,8 @@ def _round_to_minute(now: Instant) -> Instant:
     return (now + MINUTE // 2) // MINUTE * MINUTE
 
 
-def _to_datetime(instant: Instant) -> datetime:
+def to_datetime(instant: Instant) -> datetime:
+    """Convert a wall-clock time to a UTC date with the whole seconds that X.509 stores."""
     return datetime.fromtimestamp(instant // SECOND, UTC)
 
 

@@ -28,7 +28,7 @@ from simswarm.swarm.base.effects import Identity
 from simswarm.swarm.base.errors import InvalidSpec, PermissionDenied
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.pki.certificates import ROLE_UNITS, Subject, parse_chain
+from simswarm.swarm.pki.certificates import ROLE_UNITS, Subject, parse_chain, to_datetime
 
 MAX_CHAIN = 3
 """The maximum chain length: a node's certificate and two intermediates, without the root."""
@@ -117,6 +117,26 @@ def get_validity_period(chain: bytes) -> tuple[Instant, Instant]:
         return int(begin.timestamp()) * SECOND, int(end.timestamp()) * SECOND
     except (InvalidSpec, ValueError) as error:
         raise Untrusted(str(error)) from None
+
+
+def format_validity_error(chain: bytes, now: Instant) -> str | None:
+    """Return Go's error if a chain's first certificate isn't valid at the wall-clock time `now`.
+
+    Raises:
+        Untrusted: not certificates.
+    """
+    begin, end = get_validity_period(chain)
+    if begin <= now <= end:
+        return None
+    relation, limit = ("before", begin) if now < begin else ("after", end)
+    return (
+        "x509: certificate has expired or is not yet valid: "
+        f"current time {_format_time(now)} is {relation} {_format_time(limit)}"
+    )
+
+
+def _format_time(wall: Instant) -> str:
+    return f"{to_datetime(wall):%Y-%m-%dT%H:%M:%SZ}"
 
 
 @lru_cache(maxsize=1024)

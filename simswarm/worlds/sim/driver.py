@@ -51,7 +51,7 @@ from simswarm.swarm.base.effects import (
     Write,
     Written,
 )
-from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, Outcome
+from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, LocalSubnets, Outcome
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.trace import TraceRecord
@@ -181,6 +181,9 @@ class Host:
         self.engine = Engine(
             shared.env, shared.registry, engine_entropy, self, shared.plugins, rules
         )
+        self.engine.memory.on_record = self._record_memory
+        self.subnet_history: list[tuple[str, ...]] = [()]
+        """The subnets of the engine's node-local networks, initially and after each change."""
         self.node: SteppedNode | None = None
         self.boot_number = 0
         """Number of boots so far; also identifies the current one."""
@@ -224,6 +227,7 @@ class Host:
         for observer in shared.observers:
             observer.on_boot(self, contents, effects)
         self._perform(effects)
+        self.report_local_subnets(has_booted=True)
 
     def crash(self, lose: Lose, *, silent: bool, fate: Fate = "die") -> None:
         """Crash the node immediately.
@@ -306,6 +310,16 @@ class Host:
 
     def on_engine_event(self, occurrence: ContainerEventPayload) -> None:
         self.deliver_input(EngineEvent(occurrence))
+
+    def report_local_subnets(self, *, has_booted: bool = False) -> None:
+        """Send the subnets of the engine's node-local networks to the node, unless it has them."""
+        networks = self.engine.networks.values()
+        subnets = tuple(subnet for network in networks for subnet in network.occupied_subnets)
+        if subnets != (() if has_booted else self.subnet_history[-1]):
+            # The caller may be handling a reply from this node, whose step must end first.
+            self._env.call_in(0, self.deliver_input, EngineEvent(LocalSubnets(subnets)))
+        if subnets != self.subnet_history[-1]:
+            self.subnet_history.append(subnets)
 
     def on_post_response(self, posted: Posted) -> None:
         """Deliver the response to an HTTPS POST request to the node."""
@@ -515,6 +529,12 @@ class Host:
         """Record that a container begins or ceases to accept connections."""
         fields = (*config.trace_fields, ("listening", listening))
         self._shared.recorder.record(self.name, "engine.listen", fields)
+
+    def _record_memory(self, kind: str, fields: Fields) -> None:
+        """Record the machine's memory usage or an OOM kill, in the trace and in the digest."""
+        if self._shared.digest.add((self._env.now, self.port.index, kind, fields)):
+            self._record_step(f"{kind} {fields}", [])
+        self._shared.recorder.record(self.name, kind, fields)
 
     def set_drift(self, drift: int) -> None:
         """Change the drift of the monotonic clock, and reschedule the timers accordingly."""

@@ -289,6 +289,11 @@ class World(BaseWorld[Host]):
         """Make a task's container exit. Return False if it isn't running on this node."""
         return self.host(node).engine.exit(task, code)
 
+    def set_other_memory_usage(self, name: str, size: int) -> None:
+        """Set the number of bytes that processes outside containers use on a machine."""
+        self._fault(name, "memory.fault", used=size)
+        self.host(name).engine.memory.set_other_usage(size)
+
     def make_unhealthy(self, node: str, task: str) -> None:
         """Mark a task's container as unhealthy, even if it has no health check."""
         self.host(node).engine.make_unhealthy(task)
@@ -337,10 +342,11 @@ class World(BaseWorld[Host]):
     def set_disk_fault(self, name: str, fault: DiskFault) -> None:
         """Set the faults of a node's disk. Pass `DiskFault()` to clear them."""
         self.host(name).disk.fault = fault
+        self.host(name).engine.set_disk_full(is_full=fault.full)
         fields: dict[str, Field] = {"slow": fault.slow, "full": fault.full, "error": fault.error}
         for field in fault.__struct_fields__[len(fields) :]:
             value = getattr(fault, field)
-            if value != getattr(NO_FAULT, field):
+            if value != getattr(NO_FAULT, field) and field != "uses_preallocation":
                 fields[field] = format_distribution(value) if field == "slower" else value
         self._fault(name, "disk.fault", **fields)
 

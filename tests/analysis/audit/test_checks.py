@@ -144,6 +144,14 @@ def test_a_database_is_not_pinned_with_start_first(tmp_path):
     assert report.changes.override["db"]["deploy"]["update_config"] == {"order": "stop-first"}
 
 
+def test_replicas_of_a_database_on_shared_storage_are_two_writers(tmp_path):
+    db = worker(replicas=2) | {"image": "mysql:8", "volumes": ["/mnt/nfs/db:/var/lib/mysql"]}
+    report = audited(tmp_path, {"db": db}, cluster=SMALL)
+    assert [entry for entry in found(report) if entry[0] == "data"] == [
+        ("data", "two-writers", "db")
+    ]
+
+
 def test_the_members_of_a_quorum_get_a_release_together(tmp_path):
     services = {name: one | {"deploy": {}} for name, one in members("m1", "m2", "m3").items()}
     assert ("outage", "broken-release", "zk2") in found(audited(tmp_path, services, cluster=SMALL))

@@ -82,6 +82,20 @@ def test_a_renamed_volume_is_named(tmp_path):
 
 
 @pytest.mark.parametrize(
+    ("keys", "words"),
+    [
+        ("environment: [PGDATA=/var/lib/postgresql/data/new], deploy: {%s}", "no longer uses its"),
+        ("environment: [A=b], deploy: {%s, update_config: {order: start-first}}", "both write to"),
+    ],
+)
+def test_a_change_that_endangers_a_pinned_database_is_named(tmp_path, keys, words):
+    db = "image: 'postgres:16', volumes: ['data:/var/lib/postgresql/data'], "
+    pin = "placement: {constraints: [node.hostname==db01]}"
+    (warning,) = planned(tmp_path, f"{db}deploy: {{{pin}}}", db + keys % pin).data_left_behind
+    assert words in warning
+
+
+@pytest.mark.parametrize(
     "keys",
     [
         "env_file: a.env",

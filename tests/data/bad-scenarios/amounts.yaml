@@ -1,4 +1,4 @@
-# expect: E114 7:24
+# expect: E114 7:24 the units are b, k, m, g, t and p, in powers of 1024
 # expect: E114 7:36
 # expect: E114 7:56
 # expect: E114 9:32

@@ -342,8 +342,8 @@ def test_failed_write_stops_the_node():
     task = AssignTask(a_task("t1"))
     effects = deliver(node, "m1", Assignments("s1", AssignmentsKind.COMPLETE, "", "1", (task,)))
     (write,) = [effect for effect in effects if isinstance(effect, Write)]
-    (halt,) = give(node, Written(write.token, "No space left on device", write.owner))
-    assert halt == Halt("write or fsync failed: No space left on device")
+    (halt,) = give(node, Written(write.token, "Input/output error", write.owner))
+    assert halt == Halt("write or fsync failed: Input/output error")
     assert give(node, PeerLost("m1", 0)) == []
 
 

@@ -198,6 +198,16 @@ def test_a_request_that_waits_for_a_worker_is_dropped_when_its_time_is_up(start,
     assert first.getresponse().status == 200
 
 
+def test_a_probe_waits_for_a_worker(start, backend):
+    web = start(life={"queue_timeout": 0.05}, **calling(backend, capacity=1)).listening()
+    first, call = web.send(), backend.accept()[0]
+    assert not web.is_healthy()
+    assert web.record() == ["application.overloaded", {"timeout": 0.05, "queued": 0}]
+    answer(call)
+    assert first.getresponse().status == 200
+    assert web.is_healthy()
+
+
 def test_a_failed_call_is_retried_and_then_named(start, backend):
     web = start(**calling(backend, retries=1)).listening()
     request = web.send()

@@ -234,6 +234,21 @@ def test_a_container_that_cannot_start_fails_with_127_without_a_die_event():
     assert bench.events == bench.acts == []
 
 
+@pytest.mark.parametrize(
+    ("command", "reason"),
+    [
+        (("/x", "-v"), 'exec: "/x": stat /x: no such file or directory'),
+        (("x",), 'exec: "x": executable file not found in $PATH'),
+        ((), 'exec: "/entrypoint": stat /entrypoint: no such file or directory'),
+    ],
+)
+def test_the_error_for_a_missing_program_names_it(command, reason):
+    bench = Bench(bad=ImageBehaviour(start=CannotStart(), command=command))
+    outcome = bench.done(StartContainer(bench.created("t1", "bad"), "t1"))
+    assert isinstance(outcome, Failed)
+    assert reason in outcome.error
+
+
 CHECK = HealthCheck(("CMD", "true"), interval=2 * SECOND, retries=3)
 
 

@@ -33,6 +33,7 @@ from simswarm.docker.client.local_networks import (
     local_network_to_json,
     refuse_single_instance_driver,
     refuse_taken_name,
+    refuse_taken_subnets,
 )
 from simswarm.docker.client.new_networks import check_ipam_ranges, check_network, create_network
 from simswarm.docker.client.objects import build_inspect_syntax, build_list_syntax, format_inspect
@@ -87,6 +88,8 @@ class CreateNetworkCommand(Value, frozen=True):
         if self.is_local:
             others = yield from list_networks(copies)
             self._check_allowed_by_engine((*others, *local.values()), context.versions.engine_name)
+            present = (*copies(), *local.values())
+            refuse_taken_subnets(self.spec, present, context.versions.engine_name)
             return create_local_network(self.spec, local, others, context.now)
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:

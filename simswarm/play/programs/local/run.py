@@ -37,18 +37,12 @@ from simswarm.swarm.model.image_names import (
     find_reference_error,
     is_image_name,
     normalize_image_reference,
-    repository,
 )
 from simswarm.worlds.sim.machine.containers import KILLED
-from simswarm.worlds.sim.machine.images import BASE_IMAGES
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 MAX_CONTAINERS = 50
 """The most containers of `docker run` on one node, including stopped ones."""
-_DEFAULT_COMMANDS = {
-    **dict.fromkeys(BASE_IMAGES, ("/bin/sh",)),
-    "hello-world": ("echo", "Hello from Docker!"),
-}
-"""The commands of the well-known images that don't start a server."""
 
 
 async def _run(invocation: Invocation, parsed: ParsedArguments) -> int:
@@ -99,7 +93,7 @@ def _build_container_config(invocation: Invocation, parsed: ParsedArguments) -> 
     image, *words = parsed.args
     entrypoint = parsed.last("entrypoint")
     if not words and not entrypoint:
-        words = list(_DEFAULT_COMMANDS.get(repository(image), ()))
+        words = list(find_known_image(image).command)
     network = parsed.last("network") or parsed.last("net") or "default"
     return {
         "Image": image,

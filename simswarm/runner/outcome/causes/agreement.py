@@ -189,7 +189,8 @@ class NodesAgreeWithManagers(TaskTrackingCheck):
         facts = self.view.committed.nodes[node.node_id]
         tasks = [self.tasks[id] for id in facts.tasks if id in self.tasks]
         for container in host.engine.containers.values():
-            if (tracked := self.tasks.get(container.config.task)) is not None:
+            tracked = self.tasks.get(container.config.task)
+            if tracked is not None and tracked.task.id not in agent.unstored_tasks:
                 yield from self._compare_container(tracked, container)
         yield from self._compare_tasks(agent, tasks)
         yield from self._find_missing_files(agent, tasks)
@@ -226,7 +227,9 @@ class NodesAgreeWithManagers(TaskTrackingCheck):
         for tracked in tasks:
             task, container = tracked.task, tracked.container
             state, own = task.status.state, agent_tasks.pop(task.id, None)
-            if own is None or own.desired_state != task.desired_state:
+            if task.id in agent.unstored_tasks:
+                self.exempt(Quirk.UNSTORED_TASK_STAYS_ACCEPTED)
+            elif own is None or own.desired_state != task.desired_state:
                 wanted = STATE_NAMES[task.desired_state]
                 yield Difference(f"the agent hasn't received desired state {wanted} for {tracked}")
             elif own.status.state > state:

@@ -15,6 +15,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
+from simswarm.check.swarm.deadlines import NEVER
 from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.causes.containers import build_expected_config
 from simswarm.runner.outcome.causes.tracked_tasks import TaskTrackingCheck, TrackedTask
@@ -25,7 +26,7 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.defaults import MAX_CHANGES_PER_TRANSACTION, ORPHAN_AFTER
-from simswarm.swarm.model.networks import parse_subnet
+from simswarm.swarm.model.networks import has_overlap, parse_subnet
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
     Network,
@@ -41,6 +42,7 @@ from simswarm.swarm.model.specs import Availability, Mount, Resources
 from simswarm.swarm.node import Node as NodeProcess
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.machine.checks.daemon import CREATE, VERIFY, find_refusals
+from simswarm.worlds.sim.machine.checks.space import NO_SPACE_TO_CREATE, NO_SPACE_TO_PULL
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.images import CannotCreate
 
@@ -57,11 +59,13 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
     """Checks that each terminated task has a cause, and the matching state, exit code and error."""
 
     rule = "every failed task has a cause"
-    record_kinds = (*TaskTrackingCheck.record_kinds, "secret.driver", *_DELIVERIES)
+    record_kinds = (*TaskTrackingCheck.record_kinds, "secret.driver", "disk.fault", *_DELIVERIES)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
         self._images_changed_at: Instant = -1
+        self._disk_full_until: dict[str, Instant] = {}
+        """Node → the time at which its disk was last full; `NEVER` while it still is."""
         self._refused_secrets: set[str] = set()
         """The names of secrets that their driver has failed to provide."""
         self._reserving: dict[str, Task] = {}
@@ -77,6 +81,11 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
         super().on_record(record)
         if record.kind == "secret.driver" and record.get("message"):
             self._refused_secrets.add(record.get("secret"))
+        elif record.kind == "disk.fault" and record.get("full"):
+            self._disk_full_until[record.node] = NEVER
+        elif record.kind == "disk.fault" and not record.get("corrupt"):
+            if self._disk_full_until.get(record.node) == NEVER:
+                self._disk_full_until[record.node] = self.clock()
         elif record.kind in _DELIVERIES:
             self._on_secrets_and_configs_delivered(record.node)
         elif record.kind == "event" and (
@@ -229,7 +238,12 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
         task, world = tracked.task, self.run.world
         spec, error, host = task.spec.container, task.status.error, world.hosts[tracked.node]
         have_images_changed = self._images_changed_at >= tracked.assigned_at
-        if error == f"No such image: {spec.image}":
+        is_image_missing = error == f"No such image: {spec.image}"
+        if self._disk_full_until.get(tracked.node, -1) >= tracked.assigned_at and (
+            is_image_missing or error in (NO_SPACE_TO_PULL, NO_SPACE_TO_CREATE)
+        ):
+            return True
+        if is_image_missing or error == host.engine.images.describe_pull_failure(spec.image):
             is_id = spec.image.startswith("sha256:")
             return is_id or have_images_changed or world.registry.find(spec.image) is None
         if self._has_subnet_overlap(task):
@@ -248,9 +262,13 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
         return have_images_changed or isinstance(behaviour.create, CannotCreate)
 
     def _has_subnet_overlap(self, task: Task) -> bool:
-        """Return True if the task failed on a subnet overlap with a current or removed network."""
+        """Return True if the task failed on an overlap with a local, swarm or removed network."""
         if "Pool overlaps" not in task.status.error:
             return False
+        history = self.run.world.hosts[self.tasks[task.id].node].subnet_history
+        local = [subnet for subnets in history for subnet in subnets]
+        if any(has_overlap(own.addresses, local) for own in task.networks):
+            return True
         networks = self.view.committed.removed_networks | self.view.committed.networks
         return any(
             id != own.network_id and _overlaps(own.addresses, other)

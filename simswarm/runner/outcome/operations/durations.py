@@ -15,6 +15,7 @@ from simswarm.worlds.sim.machine.health import (
     CHECK_TIMEOUT,
     predict_first_health_result,
 )
+from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.machine.images import ImageBehaviour, NeverHealthy
 
 FOREVER: Duration = 1 << 60
@@ -87,7 +88,8 @@ def _time_to_first_health_result(
     check, application = spec.container.health, run.view.applications.get(service)
     if check is not None and check.is_off:
         return 0
-    if application is not None and application.needs:
+    is_queued = application is not None and application.capacity and is_request_to_server(check)
+    if application is not None and (application.needs or is_queued):
         probes = CHECK_RETRIES if check is None else check.retries or CHECK_RETRIES
         timeout = CHECK_TIMEOUT if check is None else check.timeout or CHECK_TIMEOUT
         return (

@@ -38,6 +38,10 @@ class Machine(NamedTuple):
         begin, end = get_validity_period(self.credentials.chain)
         return begin <= self.wall <= end
 
+    def is_task_unstored(self, task_id: str) -> bool:
+        """Return True if the machine doesn't report a task, because its disk was full."""
+        return self.node.agent is not None and task_id in self.node.agent.unstored_tasks
+
 
 class Machines:
     """A snapshot of the swarm's machines, classified by whether they are operational."""

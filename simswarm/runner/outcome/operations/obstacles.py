@@ -217,6 +217,8 @@ class TaskGoalCheck(GoalCheck):
             return self._quirks.get(task.id)
         if task.node_id not in machines.working:
             return Verdict.NOT_EVALUATED
+        if machines.working[task.node_id].is_task_unstored(task.id):
+            return Quirk.UNSTORED_TASK_STAYS_ACCEPTED
         if state == TaskState.PREPARING and task.volumes:
             volumes = (self.history.volumes.get(attached.id) for attached in task.volumes)
             if not all(
@@ -233,8 +235,9 @@ class TaskGoalCheck(GoalCheck):
         """Return True if a task is about to stop, which may free capacity for a pending task."""
         return any(
             not is_desired(task)
+            and not machine.is_task_unstored(task.id)
             and self.compute_task_durations(task.service_id, (task,)).stop < LONGEST_WAIT
-            for id in machines.working
+            for id, machine in machines.working.items()
             for task in self.history.get_active_node_tasks(id)
         )
 

@@ -87,6 +87,8 @@ class RemovalsFinish(TaskGoalCheck):
             return Verdict.REACHED
         if occupies_node(task) and task.node_id not in machines.working:
             return Verdict.NOT_EVALUATED
+        if occupies_node(task) and machines.working[task.node_id].is_task_unstored(task.id):
+            return Quirk.UNSTORED_TASK_STAYS_ACCEPTED
         if task.service_id in self.history.services:
             return self.describe(task)
         if task.job_iteration is not None and (

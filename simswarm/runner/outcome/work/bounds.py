@@ -49,6 +49,7 @@ from simswarm.swarm.base.effects import (
     TimerKey,
     UseCredentials,
     Write,
+    Written,
 )
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -330,6 +331,8 @@ class WorkStaysWithinBounds(TimedCheck):
         if type(step_input) is Call:
             self._calls += codec.peek_tag(step_input.frame) in _UPDATES
             self._writes.clear()
+        elif type(step_input) is Written and step_input.error is not None:
+            process.reported.clear()  # A report that waited for this write was never sent.
         elif type(step_input) is EngineResult:
             process.retries += (
                 type(step_input.outcome) is engine.Failed and step_input.outcome.temporary

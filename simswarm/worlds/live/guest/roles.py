@@ -18,6 +18,7 @@ from simswarm.worlds.live.stub.role import Lifecycle
 from simswarm.worlds.sim.distributions import U32, Distribution, Fixed, sampler
 from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.machine.images import Exit, ImageBehaviour, NeverHealthy
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand, health_check_passes
 
@@ -50,6 +51,7 @@ def sample_lifecycle(
         exit = Exit(Fixed(0), CANNOT_START)
     check = config.health or HealthCheck()
     timeout = min(check.timeout / SECOND or CHECK_SECONDS, 2 * CHECK_SECONDS)
+    is_queued = check.interval != CHECK_INTERVAL and is_request_to_server(check)
     return Lifecycle(
         started=started / SECOND,
         listen=listen,
@@ -62,6 +64,7 @@ def sample_lifecycle(
         command=command,
         probe_hold=timeout / 2 if check.interval == CHECK_INTERVAL else 0.0,
         probe_timeout=min(timeout, CHECK_SECONDS),
+        queue_timeout=(check.timeout / SECOND or CHECK_SECONDS) if is_queued else None,
     )
 
 

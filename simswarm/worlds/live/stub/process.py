@@ -115,7 +115,7 @@ class Stub:
             _log(f"fatal: exit code {code}" if code else "done", is_error=bool(code))
         self._ended.set_result(code)
 
-    def _send_trace_record(self, kind: str, **fields: str | bool) -> None:
+    def _send_trace_record(self, kind: str, **fields: str | float) -> None:
         self._agent.write(encode_line((kind, fields)))
 
     async def _sleep_until(self, age: float) -> None:
@@ -162,12 +162,23 @@ class Stub:
                 and time.monotonic() >= self._life.started + healthy
             )
             passes = is_ready and not self._forced_unhealthy.is_set()
+            passes = passes and await self._wait_in_queue()
             needs = self._application.needs_for_health
             if passes and await self._probe_dependencies(
                 needs, "unhealthy", self._life.probe_timeout
             ):
                 self._has_passed = True
                 writer.write(b"healthy\n")
+
+    async def _wait_in_queue(self) -> bool:
+        """Wait for a free worker if the probe needs one; return False if the probe times out."""
+        timeout, server = self._life.queue_timeout, self._server
+        if timeout is None or await server.wait_for_worker(timeout):
+            return True
+        self._send_trace_record(
+            "application.overloaded", timeout=timeout, queued=server.queued_requests
+        )
+        return False
 
     async def _delay_probe_response(self) -> None:
         """Delay the response until the health status changes or the next probe is due.

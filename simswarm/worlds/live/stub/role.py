@@ -85,6 +85,8 @@ class Lifecycle(NamedTuple):
     probe_hold: float = 0.0
     """The time for which a probe's response is delayed, unless the health changes."""
     probe_timeout: float = 30.0
+    queue_timeout: float | None = None
+    """The time for which a probe waits for a free worker, or None if it needs no worker."""
 
 
 class Role(NamedTuple):

@@ -62,6 +62,19 @@ class Server:
         while self._open_requests:
             await asyncio.sleep(DRAIN_SECONDS)
 
+    @property
+    def queued_requests(self) -> int:
+        """The number of requests that are waiting for a worker."""
+        return max(0, self._open_requests - (self._application.capacity or sys.maxsize))
+
+    async def wait_for_worker(self, timeout: float) -> bool:
+        """Wait in the queue of requests; return False if no worker becomes free in time."""
+        try:
+            async with asyncio.timeout(timeout), self._workers:
+                return True
+        except TimeoutError:
+            return False
+
     async def _serve_connection(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:

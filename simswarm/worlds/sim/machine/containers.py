@@ -17,6 +17,7 @@ Engine commands are implemented in `engine.py`, health checks in `health.py`, an
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
@@ -32,6 +33,8 @@ from simswarm.worlds.sim.machine.images import SHELLS, ImageBehaviour
 from simswarm.worlds.sim.machine.registry import Image, get_initial_image
 from simswarm.worlds.sim.machine.shell import Output, Process, strip_system_directory
 
+_ASSUMED_ENTRYPOINT = "/entrypoint"
+"""The program that errors name if neither the service nor the image specifies one."""
 KILLED = 137
 LOST = 255
 """Exit codes: `KILLED` after SIGKILL, `LOST` if the container went down with its engine."""
@@ -81,12 +84,21 @@ class Program(Protocol):
         """True if the health check depends on other services, and must call `check_health`."""
         ...
 
+    @property
+    def health_depends_on_load(self) -> bool:
+        """True if health probes wait in the queue of requests, and must call `check_health`."""
+        ...
+
     def start(self, on_result: Callable[[bool], None]) -> None:
         """Probe the startup dependencies. `on_result(False)` makes the container exit with 1."""
         ...
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
-        """Probe the health check's dependencies; report True if all respond within `timeout`."""
+        """Run a health probe; report True if the server and its dependencies respond in time."""
+        ...
+
+    def close_idle_connections(self) -> None:
+        """Close the persistent connections of other containers, at the start of a shutdown."""
         ...
 
     def end(self) -> None:
@@ -100,6 +112,15 @@ class OutputLine(NamedTuple):
     at: Instant
     text: str
     is_error: bool = False
+
+
+class ProbeResult(NamedTuple):
+    """The result of a simulated health probe, with the time at which the probe ended."""
+
+    at: Instant
+    has_passed: bool
+    has_timed_out: bool
+    failing_streak: int
 
 
 class Container:
@@ -132,9 +153,12 @@ class Container:
         self.healthy_at: Instant | None = None
         self.unhealthy_at: Instant | None = None
         """The times at which it became healthy and unhealthy. Unhealthy is final."""
+        self.probes: deque[ProbeResult] | None = None
+        """The latest health probes, or None if its health is calculated without probes."""
         self.sigterm_at: Instant | None = None
         """The time at which it received SIGTERM."""
         self.ended: Instant | None = None
+        self.is_oom_killed = False
         self.output: list[OutputLine] | None = None
         """The lines that its command has printed; None if the command isn't interpreted."""
         self._is_sleeping = False
@@ -179,6 +203,15 @@ class Container:
                 return self._is_sleeping
 
     @property
+    def missing_program_error(self) -> Refusal:
+        """The runtime's error if the container's program doesn't exist."""
+        words = self.config.command or self.config.args or (_ASSUMED_ENTRYPOINT,)
+        program = words[0]
+        if "/" in program:
+            return build_exec_error(f'"{program}": stat {program}: no such file or directory')
+        return build_exec_error(f'"{program}": executable file not found in $PATH')
+
+    @property
     def start_error(self) -> Refusal | None:
         """The runtime's error if the command line begins with an option, otherwise None.
 
@@ -186,8 +219,21 @@ class Container:
         """
         words = self.config.command + self.config.args
         if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
-            return build_exec_error(f'"{words[0]}": executable file not found in $PATH')
+            return self.missing_program_error
         return None
+
+    @property
+    def leaks_until(self) -> Instant | None:
+        """The time at which its memory stops growing, or None if it uses no memory."""
+        usage = self.behaviour.memory
+        return None if usage is None or self.started is None else self.started + usage.over
+
+    def get_memory(self, at: Instant) -> int:
+        """Return the bytes that the container uses at a time, if it keeps running until then."""
+        usage = self.behaviour.memory
+        if usage is None or self.started is None or not self.running:
+            return 0
+        return usage.at(at - self.started)
 
     def start(
         self, now: Instant, new_program: Callable[[Container], Program] | None = None

@@ -12,7 +12,8 @@ Invariants:
         record may be there in part (a torn tail). A REPLACE or REMOVE has happened completely or
         not at all. Durable records are lost only through `lose="disk"` and `damage`.
     I4. After a failed write, every later write to that file fails in the same way until the next
-        boot, because the state of the kernel's cache is unknown.
+        boot, because the state of the kernel's cache is unknown. The exception is a write
+        outside the Raft log that exceeds the preallocated space: it leaves the file unchanged.
     I5. A disk without faults takes the same random draws as before faults were introduced.
 
 Source: "fsyncgate" (PostgreSQL, 2018) for I4; the live disk uses group commit as well.
@@ -24,13 +25,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal, Protocol
 
-from simswarm.swarm.base.effects import Write, WriteMode
+from simswarm.swarm.base.effects import NO_SPACE, Write, WriteMode
 from simswarm.swarm.base.records import frame
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.worlds.sim.distributions import Draws, Sampler, sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.diskfaults import NO_FAULT, DiskFault
 from simswarm.worlds.sim.machine.files import File, split_appends
+from simswarm.worlds.sim.machine.preallocation import PreallocatedSpace
 from simswarm.worlds.sim.machine.spill_file import SpillFile
 
 __all__ = ["Disk", "DiskFault", "Lose", "WriteListener"]
@@ -39,7 +42,6 @@ Lose = Literal["nothing", "unsynced", "disk"]
 """The data that a crash loses: none (the process was killed), unsynced writes (power loss), or the
 whole disk.
 """
-_NO_SPACE = "No space left on device"
 _IO_ERROR = "Input/output error"
 _HALF = 500_000
 """50 %, in millionths."""
@@ -75,6 +77,8 @@ class Disk:
         self._is_faulty = False
         """True while a disk fault is active."""
         self._extra_latency: Sampler | None = None
+        self._preallocated: PreallocatedSpace | None = None
+        """The space that is left while the disk is full."""
 
     @property
     def fault(self) -> DiskFault:
@@ -86,6 +90,10 @@ class Disk:
         self._fault = fault
         self._is_faulty = fault != NO_FAULT
         self._extra_latency = None if fault.slower is None else sampler(fault.slower)
+        if not (fault.full and fault.uses_preallocation):
+            self._preallocated = None
+        elif self._preallocated is None:
+            self._preallocated = PreallocatedSpace(self._files)
 
     def use(self, fsync: Sampler) -> None:
         """Set the latency distribution of subsequent fsync calls."""
@@ -150,22 +158,32 @@ class Disk:
             if file.error is not None and (self._fault.error or self._fault.failing):
                 # Later failed writes don't reach the file at all.
                 self._persist_random_prefix(file, batch)
-        if file.error is None:
-            for write in batch:
-                file.apply(write)
+        errors = [self._store(file, write) for write in batch]
         if file.pending:
             self._start_fsync(file)
-        error = None if file.error is None else f"{file.name}: {file.error}"
-        for write in batch:
+        for write, error in zip(batch, errors, strict=True):
             # Otherwise an earlier write of the batch has ended the node.
             if generation == self._generation:
                 self._durable.on_write_completed(write, error)
+
+    def _store(self, file: File, write: Write) -> str | None:
+        """Apply a write to its file, or return the error that prevents this."""
+        error, space = file.error, self._preallocated
+        if error is None and space is not None and write.records and not space.try_allocate(write):
+            error = NO_SPACE
+            if is_segment_file(file.name):
+                file.error = error  # A later batch would leave a gap in the log.
+        if error is not None:
+            return f"{file.name}: {error}"
+        file.apply(write)
+        return None
 
     def _draw_write_error(self, batch: Sequence[Write]) -> str | None:
         fault = self._fault
         if fault.error or (fault.failing and self._draws.draw_bool(fault.failing)):
             return _IO_ERROR
-        return _NO_SPACE if fault.full and any(write.records for write in batch) else None
+        has_no_space = fault.full and not fault.uses_preallocation
+        return NO_SPACE if has_no_space and any(write.records for write in batch) else None
 
     # ── crashes ──────────────────────────────────────────────────────────────────────────────
 
@@ -174,6 +192,8 @@ class Disk:
         self._generation += 1
         if lose == "disk":
             self._files.clear()
+            if self._preallocated is not None:
+                self._preallocated = PreallocatedSpace(self._files)
             return
         for file in self._files.values():
             pending = list(file.pending)
@@ -183,7 +203,7 @@ class Disk:
                 continue
             if lose == "nothing":
                 for write in pending:
-                    file.apply(write)
+                    self._store(file, write)
             else:
                 torn = self._persist_random_prefix(file, pending)
                 if torn and self._draws.draw_bool(_HALF):

@@ -29,6 +29,11 @@ class DiskFault(Value, frozen=True):
     """Probability that an fsync fails."""
     slower: Distribution | None = None
     """A random time added to every fsync."""
+    uses_preallocation: bool = False
+    """True if files on a full disk can use the space that they own (`preallocation.py`).
+
+    Hunts of Raft alone leave this off, so that a full disk fails the very next write.
+    """
 
 
 NO_FAULT = DiskFault()

@@ -20,7 +20,7 @@ which Swarm refuses, running containers are shut down when the daemon returns); 
 20.10.24 (see the model card).
 See also: images (`images.py`, `node_images.py`), container state (`containers.py`), health checks
 (`health.py`), log streaming (`logreaders.py`), plugins (`plugins.py`), volumes (`volumes.py`),
-validation (`checks/`).
+memory (`memory.py`), validation (`checks/`).
 """
 
 from __future__ import annotations
@@ -54,6 +54,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -66,11 +67,11 @@ from simswarm.worlds.sim.machine.checks.daemon import (
 )
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.mounts import MISSING_BIND_SOURCE, create_volumes
-from simswarm.worlds.sim.machine.checks.refusal import build_exec_error
 from simswarm.worlds.sim.machine.containers import KILLED, LOST, Container, EngineSink, Program
 from simswarm.worlds.sim.machine.health import HealthMonitor
 from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, NeverHealthy
 from simswarm.worlds.sim.machine.logreaders import LogReaders
+from simswarm.worlds.sim.machine.memory import MachineMemory
 from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME, NodeImages
 from simswarm.worlds.sim.machine.plugins import Plugins, call_plugin
 from simswarm.worlds.sim.machine.registry import Registry
@@ -148,9 +149,12 @@ class Engine:
         """The node's volumes by name. No engine command reads them, so they don't affect a run, and
         the clients of `simswarm serve` may add and remove volumes.
         """
+        self.networks: dict[str, Network] = {}
+        """The node-local networks by name, which docker commands add and remove."""
         self.new_program: Callable[[Container], Program] | None = None
         """Factory for the application of a starting container; None in runs without traffic."""
         self.machine = Machine()
+        self.memory = MachineMemory(env, self.machine, self._on_container_exit)
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
@@ -162,6 +166,10 @@ class Engine:
         """The effect of the last crash on the containers; `boot` stops them if it is `stop`."""
         self._available_at: Instant | None = 0
         """The time from which the engine is responsive, or None while it is down."""
+
+    def set_disk_full(self, *, is_full: bool) -> None:
+        """Make downloads and new containers fail, or succeed again. Running containers go on."""
+        self.machine.is_disk_full = self.images.is_disk_full = is_full
 
     def get_container_by_name(self, name: str) -> Container:
         """Return the container with this name."""
@@ -257,7 +265,11 @@ class Engine:
 
     def _pull_image(self, name: str) -> Script:
         is_present = yield from self.images.pull_for_task(name, self._env.now, self._draw_duration)
-        return Done() if is_present else Failed(f"No such image: {name}", missing=True)
+        if is_present:
+            return Done()
+        is_reported = self._rules.pull_error_is_reported
+        error = self.images.describe_pull_failure(name) if is_reported else None
+        return Failed(error or f"No such image: {name}", missing=True)
 
     def _create_container(self, config: ContainerConfig) -> Script:
         image = self.images.find(config.image)
@@ -340,7 +352,7 @@ class Engine:
             interprets_command = self._images.interprets_command(container.config)
             refusal = container.start_error if interprets_command else None
             if isinstance(start, CannotStart):
-                refusal = build_exec_error("no such file or directory")
+                refusal = container.missing_program_error
             if refusal := next(find_refusals(START, container.config, self.machine), refusal):
                 container.fail_to_start(refusal.exit_code)
                 return Failed(refusal.text(self.machine.engine), exit_code=refusal.exit_code)
@@ -378,6 +390,8 @@ class Engine:
         sigterm, kill_at = container.behaviour.sigterm, self._env.now + grace
         if sigterm == "finish":
             self._set_listening(container, listening=False)
+            if container.program is not None:
+                container.program.close_idle_connections()
         duration = self._draw_duration(container.behaviour.stop, f"{container.config.task}/stop")
         if sigterm == "ignore" or duration > grace:
             yield grace
@@ -394,6 +408,7 @@ class Engine:
     def _on_container_started(self, container: Container) -> None:
         """Mark a container as running, and start its command, its program and its health check."""
         container.start(self._env.now, self.new_program)
+        self.memory.add(container)
         self._readers.on_log_output(container)
         self._sink.record_engine_action("start", container.config, None)
         config, listen = container.config, None
@@ -520,7 +535,10 @@ class Engine:
         return None
 
     def _record_container_exit(self, container: Container, exit_code: int) -> None:
+        if self.memory.confirm_kill(container):
+            exit_code = KILLED
         container.end(exit_code, self._env.now)
+        self.memory.remove(container)
         self._readers.on_log_output(container)
         self._sink.record_engine_action("die", container.config, exit_code)
         occurrence = ContainerDied(container.id, container.config.task, exit_code)
@@ -562,6 +580,8 @@ class Engine:
         self.images.crash(wipe=wipe)
         self._available_at, self._fate = None, fate
         for container in self.containers.values():
+            if wipe or fate == "die":
+                self.memory.remove(container)
             if container.running and fate == "die":
                 container.end(LOST, self._env.now)
                 self._sink.record_engine_action("die", container.config, LOST)
@@ -570,6 +590,7 @@ class Engine:
             self._by_name.clear()
             self.machine.volumes.clear()
             self.volumes.clear()
+            self.networks.clear()
 
     def boot(self) -> None:
         """Start the engine. If it must stop leftover containers, it is unresponsive until then."""

@@ -4,7 +4,8 @@
         └──`retries` probes in a row fail──┴──> unhealthy
 
 Most programs pass every probe from some time on, so the result is calculated and no probe is
-simulated. Probes run one by one only if they depend on other services (`needs: unhealthy`).
+simulated. Probes run one by one only if they depend on other services (`needs: unhealthy`), or wait
+in the server's queue (`capacity`).
 
 Invariants:
     I1. Unhealthy is final, because Swarm stops the container.
@@ -16,6 +17,7 @@ The resulting events are emitted in `engine.py`, and handled by the agent in `ag
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -24,13 +26,15 @@ from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.containers import Container, ProbeResult
 
 CHECK_INTERVAL: Duration = 30 * SECOND
 CHECK_TIMEOUT: Duration = 30 * SECOND
 START_INTERVAL: Duration = 5 * SECOND
 CHECK_RETRIES = 3
 """Defaults of a health check. Source: Docker's Dockerfile reference."""
+MAX_PROBE_RESULTS = 100
+"""The number of probe results that a container keeps for `docker inspect` and `docker events`."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -51,7 +55,9 @@ class HealthMonitor:
 
     def begin(self) -> None:
         """Start monitoring: schedule the first probe, or the final result if it is predictable."""
-        if self.container.health_depends_on_others:
+        program = self.container.program
+        if program and (program.health_depends_on_others or program.health_depends_on_load):
+            self.container.probes = deque(maxlen=MAX_PROBE_RESULTS)
             self._schedule_probe()
         elif self.container.awaits_dependencies:
             delay, _ = predict_first_health_result(self._health_check_config, None, self.rules)
@@ -61,7 +67,7 @@ class HealthMonitor:
 
     def on_dependencies_ready(self) -> None:
         """Schedule the health result once the program's startup dependencies have responded."""
-        if self.container.is_monitored and not self.container.health_depends_on_others:
+        if self.container.is_monitored and self.container.probes is None:
             self._schedule_health_result(
                 None if self.ready is None else max(self.ready, self._container_age)
             )
@@ -69,6 +75,10 @@ class HealthMonitor:
     @property
     def _health_check_config(self) -> HealthCheck:
         return self.container.config.health or HealthCheck()
+
+    @property
+    def _timeout(self) -> Duration:
+        return self._health_check_config.timeout or CHECK_TIMEOUT
 
     @property
     def _container_age(self) -> Duration:
@@ -109,7 +119,7 @@ class HealthMonitor:
         on_result = partial(self._on_probe_result, self._container_age)
         is_ready = self.ready is not None and self.ready <= self._container_age
         if is_ready and not self.container.awaits_dependencies and self.is_engine_up():
-            program.check_health(self._health_check_config.timeout or CHECK_TIMEOUT, on_result)
+            program.check_health(self._timeout, on_result)
         else:
             on_result(False)
 
@@ -118,19 +128,24 @@ class HealthMonitor:
 
         `began` is the container's age when the probe started.
         """
-        was_healthy = self.container.healthy
-        if not self.is_engine_up():
-            pass
-        elif passed:
-            self._failures = 0
-            if not was_healthy:
-                self._report_health(True)
-        elif was_healthy or began >= self._health_check_config.start_period:
-            self._failures += 1
-            if self._failures >= (self._health_check_config.retries or CHECK_RETRIES):
-                self._report_health(False)
+        if self.is_engine_up():
+            self._count_probe(began, passed)
         if self.container.is_monitored:
             self._schedule_probe()
+
+    def _count_probe(self, began: Duration, passed: bool) -> None:
+        container, check = self.container, self._health_check_config
+        if passed:
+            self._failures = 0
+        elif container.healthy or began >= check.start_period:
+            self._failures += 1
+        assert container.probes is not None, "`begin` must run before the first probe"
+        has_timed_out = not passed and self._container_age - began >= self._timeout
+        container.probes.append(ProbeResult(self.env.now, passed, has_timed_out, self._failures))
+        if passed and not container.healthy:
+            self._report_health(True)
+        elif self._failures >= (check.retries or CHECK_RETRIES):
+            self._report_health(False)
 
 
 def predict_first_health_result(

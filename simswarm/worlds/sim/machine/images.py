@@ -16,16 +16,15 @@ from typing import Literal, TypeAlias
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference, repository
+from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.distributions import Distribution, Fixed
+from simswarm.worlds.sim.machine.known_images import find_known_image
 from simswarm.worlds.sim.machine.shell import strip_system_directory
 
 CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
 LISTEN = Fixed(2 * SECOND)
 """The assumed time from a container's start until it accepts connections."""
-BASE_IMAGES = ("alpine", "bash", "busybox", "centos", "debian", "fedora", "ubuntu")
-"""The well-known images whose default command is a shell."""
 SHELLS = ("ash", "bash", "sh")
 _SHELL_EXIT_TIME = Fixed(10 * MILLISECOND)
 """The assumed time that a shell takes to find that it has no input."""
@@ -56,6 +55,20 @@ class Exit(Value, frozen=True):
     code: int = 0
 
 
+class MemoryUsage(Value, frozen=True):
+    """An image behaviour: a container's memory grows steadily from `initial` to `final` bytes."""
+
+    initial: int
+    final: int
+    over: Duration = 0
+
+    def at(self, age: Duration) -> int:
+        """Return the bytes in use at the time `age` after the container's start."""
+        if age >= self.over:
+            return self.final
+        return self.initial + (self.final - self.initial) * age // self.over
+
+
 class ImageBehaviour(Value, frozen=True):
     """The behaviour of an image's containers."""
 
@@ -84,6 +97,8 @@ class ImageBehaviour(Value, frozen=True):
     """The image's `ENTRYPOINT` and `CMD`; both are empty if they are unknown."""
     job: Distribution | None = None
     """The time after which a job's container exits with code 0. Used only if `exit` isn't set."""
+    memory: MemoryUsage | None = None
+    """The memory that each container uses, or None if it isn't declared."""
 
     def get_exit_behaviour(self, config: ContainerConfig) -> Exit | None:
         """Return when and with which code a container exits, or None if it runs indefinitely."""
@@ -197,9 +212,8 @@ class Images:
 def _is_shell_without_input(config: ContainerConfig) -> bool:
     if config.options.tty or config.options.open_stdin:
         return False
-    match strip_system_directory(config.command + config.args):
-        case []:
-            return repository(config.image) in BASE_IMAGES
+    command = config.command + config.args or find_known_image(config.image).command
+    match strip_system_directory(command):
         case [program]:
             return program in SHELLS
         case _:

@@ -16,10 +16,11 @@ from collections.abc import Callable, Generator, Iterable, Sequence
 from functools import lru_cache
 from typing import Literal, NamedTuple, Protocol
 
-from simswarm.swarm.base.errors import FailedPrecondition, NotFound
+from simswarm.swarm.base.errors import FailedPrecondition, NotFound, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.model.image_names import normalize_image_reference, repository
 from simswarm.worlds.sim.distributions import Distribution
+from simswarm.worlds.sim.machine.checks.space import NO_SPACE_TO_PULL
 from simswarm.worlds.sim.machine.images import Missing
 from simswarm.worlds.sim.machine.registry import Image, Registry
 
@@ -63,6 +64,8 @@ class NodeImages:
         self.by_id: dict[str, Image] = {}
         self.on_event: Callable[[str, str, str], None] | None = None
         """Callback that receives the action, actor id and actor name, as in `docker events`."""
+        self.is_disk_full = False
+        """True while no image can be downloaded."""
         self._references: dict[str, str] = {}
         """The image id for each tag or digest reference."""
         self._ready_at: dict[str, Instant] = {}
@@ -73,6 +76,7 @@ class NodeImages:
         """Return a copy for dry runs, which emits no events."""
         other = NodeImages(self.registry)
         other.by_id, other._references = dict(self.by_id), dict(self._references)
+        other.is_disk_full = self.is_disk_full
         return other
 
     def crash(self, *, wipe: bool) -> None:
@@ -113,6 +117,8 @@ class NodeImages:
         """
         is_immutable = _ID.fullmatch(name) or ("@" in name and self.find(name))
         image = None if is_immutable else self.registry.find(name)
+        if image is not None and not self._has_space_for(image):
+            image = None
         time = None if image is None else self.registry.images.of(image.name).pull
         if image is None or image.id in self.by_id or time is None or isinstance(time, Missing):
             yield LOOKUP_TIME
@@ -121,20 +127,41 @@ class NodeImages:
                 self._download_count += 1
                 self._ready_at[image.id] = now + draw(time, f"pull/{self._download_count}")
             yield self._ready_at[image.id] - now
-        if image is not None and self.registry.find(name) is not None:
+        if (
+            image is not None
+            and self.registry.find(name) is not None
+            and self._has_space_for(image)
+        ):
             self._store_pulled_image(name, image)
         return self.find(name) is not None
+
+    def describe_pull_failure(self, name: str) -> str | None:
+        """Return the error with which a pull would fail now, or None if there is none."""
+        try:
+            self._get_from_registry(name)
+        except (NotFound, Unavailable) as error:
+            return error.message
+        return None
 
     def pull(self, name: str) -> list[str]:
         """Pull an image instantly, and return the final output lines of `docker pull`.
 
-        Raises the same errors as `Registry.get`.
+        Raises the same errors as `Registry.get`, and `Unavailable` if the disk is full.
         """
-        image = self.registry.get(name)
+        image = self._get_from_registry(name)
         is_new = self._references.get(_normalize_reference(name)) != image.id
         self._store_pulled_image(name, image)
         status = "Downloaded newer image" if is_new else "Image is up to date"
         return [f"Digest: {image.digest}", f"Status: {status} for {_normalize_reference(name)}"]
+
+    def _has_space_for(self, image: Image) -> bool:
+        return not self.is_disk_full or image.id in self.by_id
+
+    def _get_from_registry(self, name: str) -> Image:
+        image = self.registry.get(name)
+        if not self._has_space_for(image):
+            raise Unavailable(NO_SPACE_TO_PULL)
+        return image
 
     def _store_pulled_image(self, name: str, image: Image) -> None:
         self.by_id.setdefault(image.id, image)

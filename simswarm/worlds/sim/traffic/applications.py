@@ -7,13 +7,16 @@ The behaviour is simulated in `servers.py`. The scenario keys are defined in
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal, Protocol
+from typing import Literal, Protocol, TypeAlias
 
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.networks import Attachment
 from simswarm.worlds.sim.distributions import Distribution
-from simswarm.worlds.sim.traffic.routing import Address
+from simswarm.worlds.sim.traffic.routing import Address, Name
+
+Candidates: TypeAlias = tuple[Address | Name, ...]
+"""The destinations for one backend, of which a proxy takes one at random in each poll."""
 
 
 class Call(Value, frozen=True):
@@ -50,6 +53,26 @@ class Application(Value, frozen=True):
     """The services that form a quorum: a task fails requests unless it reaches a majority."""
 
 
+class Discovery(Protocol):
+    """The view of the swarm that one task of a polling proxy has."""
+
+    def list_poll_failures(self) -> Sequence[str]:
+        """Return, for each engine that may receive a poll, why it fails, or an empty string."""
+        ...
+
+    def list_backends(self, name: str) -> list[Candidates]:
+        """Return the backends that a successful poll finds for a name or selector."""
+        ...
+
+    def explain_ignored(self, name: str) -> str:
+        """Return the reason why the proxy has no route to a service, or an empty string."""
+        ...
+
+    def get_network_name(self, network: str) -> str:
+        """Return the name of the network with this id."""
+        ...
+
+
 class Directory(Protocol):
     """Lookup interface for the services of a swarm: their applications, tasks and networks."""
 
@@ -59,6 +82,10 @@ class Directory(Protocol):
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the network attachments of the task with the given id."""
+        ...
+
+    def writes_to_local_disk(self, service: str, task: str) -> bool:
+        """Return True if the task with this id keeps its state on its node's own disk."""
         ...
 
     def is_stopping(self, service: str, task: str) -> bool:
@@ -73,12 +100,10 @@ class Directory(Protocol):
         """Return the service that `name` refers to on these networks; by default, `name`."""
         ...
 
-    def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
-        """Query the managers from `node` for the running tasks that match a name or selector.
-
-        Returns:
-            The tasks' addresses on these networks, or None if the managers don't respond.
-        """
+    def create_discovery(
+        self, service: str, node: str, networks: Sequence[str]
+    ) -> Discovery | None:
+        """Return the view of a task on this node and these networks; None if it doesn't poll."""
         ...
 
     def has_quorum(self, node: str, services: Sequence[str]) -> bool:

@@ -90,6 +90,8 @@ class Responder(Protocol):
     container: Container
     task: str
     """Its task's name, such as `web.2`."""
+    pooled_connections: dict[Connection, None]
+    """The connections to this server that other containers keep in their pools."""
 
     def accept(self, exchange: Exchange) -> None:
         """Register an incoming request as in progress."""
@@ -152,6 +154,15 @@ class Connection:
     round_trip: Duration
     opened: Instant
     used: Instant
+    has_keepalive: bool = False
+    """True if TCP keepalive packets prevent the connection from becoming idle."""
+    is_closed: bool = False
+    """True if the server has closed the connection, and its FIN has reached the caller."""
+
+    def is_expired(self, now: Instant) -> bool:
+        """Return True if a load balancer has dropped the connection because it was idle."""
+        is_idle = now - self.used >= IDLE_TIMEOUT and not self.has_keepalive
+        return is_idle and bool(self.path.route.balancer)
 
 
 @dataclass(slots=True, eq=False)
@@ -160,13 +171,34 @@ class ConnectionPool:
 
     on_break: Callable[[BrokenConnection], None] | None = None
     open: dict[tuple[str, str], Connection] = field(default_factory=dict)
+    owner: Container | None = None
+    """The container whose calls use the pool, or None for the client of a flow.
+
+    A flow's client resends a request after a reset, as HTTP clients do. A call fails instead.
+    """
+
+    def add(self, key: tuple[str, str], connection: Connection) -> None:
+        """Keep a new connection, unless the pool already has one to the same destination."""
+        if self.open.setdefault(key, connection) is connection and self.owner is not None:
+            ends = self.owner, connection.server.container
+            connection.has_keepalive = any(map(_has_short_keepalive, ends))
+            # The server may have begun to stop during the handshake.
+            connection.is_closed = not connection.server.container.listening
+            connection.server.pooled_connections[connection] = None
 
     def drop(self, key: tuple[str, str], connection: Connection, cause: str) -> None:
         """Remove a broken connection and call `on_break`, unless it was already removed."""
         if self.open.get(key) is connection:
             del self.open[key]
+            connection.server.pooled_connections.pop(connection, None)
             if self.on_break is not None:
                 self.on_break(BrokenConnection(*key, connection.path.route, cause))
+
+
+def _has_short_keepalive(container: Container) -> bool:
+    """Return True if a container's `sysctls` make it send keepalives before IPVS expires them."""
+    seconds = dict(container.config.options.sysctls).get("net.ipv4.tcp_keepalive_time", "")
+    return seconds.isdecimal() and int(seconds) * SECOND < IDLE_TIMEOUT
 
 
 @dataclass(slots=True, eq=False)
@@ -198,6 +230,8 @@ class RequestSpec(NamedTuple):
     is_handshake_only: bool = False
     connect_timeout: Duration | None = None
     """The timeout for establishing the connection, or None if only `timeout` applies."""
+    obstacle: str = ""
+    """The reason why no packet can reach the destination, if the caller chose such an address."""
 
 
 @dataclass(slots=True, eq=False)
@@ -240,6 +274,8 @@ class Exchange:
         self._connect_timer: _CancellableTimer | None = None
         self._route = Route()
         self._connection: Connection | None = None
+        self._has_unsent_request = False
+        """True from the handshake of a new connection until the request gets through."""
         self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
 
     def start(self) -> None:
@@ -378,7 +414,11 @@ class Exchange:
         yield from self._send_response(self._connection, self.spec.size)
 
     def _send_on_persistent_connection(self) -> Script:
-        """Send the request on the persistent connection, if there is one and it wasn't reset."""
+        """Send the request on the persistent connection, if there is one and it is still open.
+
+        Raises:
+            RequestFailed: A call used a connection that was lost without notice.
+        """
         spec = self.spec
         connection = None if spec.pool is None else spec.pool.open.get(self._pool_key)
         if connection is None:
@@ -387,7 +427,11 @@ class Exchange:
         for timeout in generate_data_timeouts(connection.round_trip):
             if cause := self._find_reset_cause(connection):
                 self._drop_connection(cause)
-                self._connection, self._route = None, Route()
+                self._connection = None
+                if self._is_reset_an_error(connection):
+                    lost = f"{spec.caller} used a dead persistent connection to {spec.to.name}"
+                    raise RequestFailed(RESET, f"{lost} ({cause})")
+                self._route = Route()
                 return
             connection.used = self._env.now
             if self._is_packet_delivered(connection.path.find_forward_loss_cause()):
@@ -396,14 +440,22 @@ class Exchange:
                 return
             yield timeout
 
+    def _is_reset_an_error(self, connection: Connection) -> bool:
+        """Return True if the caller can't replace a broken connection without failing a call."""
+        pool, path = self.spec.pool, connection.path
+        if pool is None or pool.owner is None or connection.is_closed:
+            return False
+        return self._servers.get_forwarding_tables(self.spec.node) is path.tables
+
     def _find_reset_cause(self, connection: Connection) -> str:
         """Return the reason why a persistent connection was reset, or an empty string."""
         path, container = connection.path, connection.server.container
         if self._servers.get_forwarding_tables(self.spec.node) is not path.tables:
             return f"{self.spec.node} went down"
-        if not container.listening and self._world.hosts[path.route.node].port.powered:
+        is_powered = self._world.hosts[path.route.node].port.powered
+        if connection.is_closed or (not container.listening and is_powered):
             return "the container is stopping" if container.running else "the container has ended"
-        if path.route.balancer and self._env.now - connection.used >= IDLE_TIMEOUT:
+        if connection.is_expired(self._env.now):
             return f"the load balancer forgot it after {IDLE_TIMEOUT // MINUTE} idle minutes"
         if is_backend_removed(path.tables, path.route):
             return "the load balancer has removed the task"
@@ -413,7 +465,7 @@ class Exchange:
         """Open a connection, which takes one round trip unless packets are lost."""
         for timeout in generate_backoff_timeouts(SYN_TIMEOUT):
             if self._is_packet_delivered(
-                find_entry_failure_cause(self._world.hosts[self.spec.node])
+                self.spec.obstacle or find_entry_failure_cause(self._world.hosts[self.spec.node])
             ):
                 tables = self._choose_route()
                 yield from self._resolve_destination_node(tables)
@@ -431,10 +483,11 @@ class Exchange:
             yield round_trip
             raise refusal
         self._connection = Connection(path, server, round_trip, self._env.now, self._env.now)
+        self._has_unsent_request = not self.spec.is_handshake_only
         server.accept(self)
         yield round_trip
         if self.spec.pool is not None:
-            self.spec.pool.open.setdefault(self._pool_key, self._connection)
+            self.spec.pool.add(self._pool_key, self._connection)
 
     def _choose_route(self) -> NodeNetworks:
         """Select the target task on the first SYN, and return the entry node's routing tables."""
@@ -482,8 +535,24 @@ class Exchange:
     def _send_request(self) -> Script:
         assert self._connection is not None, "sending a request requires an established connection"
         path = self._connection.path
-        yield from self._retransmit(path.find_forward_loss_cause, self._connection)
+        for timeout in generate_data_timeouts(self._connection.round_trip):
+            if self._is_packet_delivered(path.find_forward_loss_cause()):
+                break
+            yield timeout
+            self._reset_if_backend_removed(path)
+        self._has_unsent_request = False
         yield path.draw_forward_delay()
+
+    def _reset_if_backend_removed(self, path: Path) -> None:
+        """Fail a retransmitted request if its load balancer no longer has the task.
+
+        IPVS has then forgotten the connection, so the entry node answers with a reset, as recorded
+        in `results/mesh.md`.
+        """
+        is_entry_up = not find_entry_failure_cause(self._world.hosts[self.spec.node])
+        if is_entry_up and is_backend_removed(path.tables, path.route):
+            self._drop_connection("the load balancer has removed the task")
+            raise RequestFailed(RESET, self._cause)
 
     def _send_response(self, connection: Connection, size: int) -> Script:
         if self.is_reported:
@@ -516,6 +585,10 @@ class Exchange:
         node, cause = self._route.node, f"{connection.server.task} ended with the request open"
         if not self._world.hosts[node].port.powered:
             self._record_failure_cause(f"{node} is down")
+            if self._has_unsent_request:
+                for timeout in generate_data_timeouts(connection.round_trip):
+                    yield timeout
+                    self._reset_if_backend_removed(connection.path)
             yield None
         yield from self._retransmit(connection.path.find_backward_loss_cause, connection)
         yield connection.path.draw_backward_delay()

@@ -4,7 +4,8 @@
 
 Invariants:
     I1. A task processes at most `capacity` requests at a time. The others wait in order of arrival,
-        and leave the queue when their caller times out.
+        and leave the queue when their caller times out. A health probe waits in the same queue,
+        but takes no time once a worker is free, so it delays no request.
     I2. A call starts on the caller's node, and is routed like any other request.
     I3. Memory is bounded: clients and retries stop at `MAX_OPEN_EXCHANGES`. Retries can fail in
         zero simulated time, so `MAX_RETRIES_PER_SECOND` limits them too.
@@ -16,6 +17,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
@@ -23,9 +25,11 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
-from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.containers import LOST, Container
+from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.traffic.applications import Call, Directory
 from simswarm.worlds.sim.traffic.exchange import (
+    Connection,
     ConnectionPool,
     Exchange,
     RequestContext,
@@ -33,6 +37,7 @@ from simswarm.worlds.sim.traffic.exchange import (
     RequestSpec,
     Script,
 )
+from simswarm.worlds.sim.traffic.polling import DIAL_TIMEOUT, PolledRoutes
 from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
 from simswarm.worlds.sim.traffic.tcp import Path, get_routing_tables
@@ -48,6 +53,19 @@ MAX_CALL_DEPTH = 32
 """The maximum depth of nested calls. A deeper chain is treated as a cycle."""
 
 
+@dataclass(slots=True, eq=False)
+class _ArpCache:
+    """The addresses of the callers to which a node's containers on one network have responded.
+
+    Simplified: entries never expire, and the containers share the cache until the last one exits.
+    In Linux each container has its own, but then too many requests would fail, because gaps in the
+    peer tables are more frequent here than on real engines (see `docs/model-card.md`).
+    """
+
+    addresses: set[str] = field(default_factory=set)
+    containers: int = 0
+
+
 class Servers:
     """The registry of the simulated application servers in all containers."""
 
@@ -59,6 +77,8 @@ class Servers:
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
+        self._arp_caches: defaultdict[tuple[str, str], _ArpCache] = defaultdict(_ArpCache)
+        """By node and network."""
         self._tables: dict[str, NodeNetworks] = {}
         """The last known routing tables of each node."""
 
@@ -88,6 +108,7 @@ class Servers:
         self._by_service[server.service][server] = None
         for network, address in server.addresses.items():
             self._by_address[node, network, address] = server
+            self._arp_caches[node, network].containers += 1
         self.get_forwarding_tables(node)
         return server
 
@@ -97,6 +118,10 @@ class Servers:
         for network, address in server.addresses.items():
             if self._by_address.get((server.node, network, address)) is server:
                 del self._by_address[server.node, network, address]
+            cache = self._arp_caches[server.node, network]
+            cache.containers -= 1
+            if not cache.containers:
+                del self._arp_caches[server.node, network]
 
     def get_forwarding_tables(self, node: str) -> NodeNetworks | None:
         """Return the tables by which a node forwards packets; None if it has none.
@@ -114,8 +139,9 @@ class Servers:
 
     def neighbours(self, route: Route) -> set[str]:
         """Return the ARP cache of the container at the end of a route; empty if there is none."""
-        server = self._by_address.get((route.node, route.network, route.address))
-        return set() if server is None else server.neighbours
+        if (route.node, route.network, route.address) not in self._by_address:
+            return set()
+        return self._arp_caches[route.node, route.network].addresses
 
     def is_in_use(self, route: Route) -> bool:
         """Return True if the route's IP address is assigned to a container on any node."""
@@ -200,6 +226,15 @@ def _explain_not_listening(container: Container) -> str:
     return "doesn't listen yet" if container.sigterm_at is None else "is stopping"
 
 
+@dataclass(slots=True, eq=False)
+class _QueuedProbe:
+    """A health probe that waits for a free worker."""
+
+    timeout: Duration
+    deadline: Instant
+    on_result: Callable[[bool], None]
+
+
 class Server:
     """The application in one container."""
 
@@ -217,11 +252,6 @@ class Server:
             if attachment.addresses
         }
         """The task's IP address on each network, by network id."""
-        self.neighbours: set[str] = set()
-        """The caller addresses in the container's ARP cache.
-
-        Simplified: entries never expire, whereas Linux keeps them only while they are in use.
-        """
         aliases = [alias for attachment in attachments for alias in attachment.aliases]
         self.names = frozenset(name.lower() for name in (config.service, *aliases))
         self._networks = tuple(
@@ -229,11 +259,21 @@ class Server:
         )
         """The networks on which the container can resolve names."""
         self._open: dict[Exchange, None] = {}
-        self._waiting: OrderedDict[Exchange, None] = OrderedDict()
+        self._waiting: OrderedDict[Exchange | _QueuedProbe, None] = OrderedDict()
         self._working: dict[Exchange, None] = {}
-        self._connection_pool = ConnectionPool()
+        self._connection_pool = ConnectionPool(owner=container)
+        self.pooled_connections: dict[Connection, None] = {}
+        """The connections to this server that other containers keep in their pools."""
+        self.health_depends_on_load = (
+            self._application.capacity is not None and is_request_to_server(config.health)
+        )
+        """True if health probes wait in the queue of requests, and must call `check_health`."""
         self._cached_addresses: dict[str, list[Address]] = {}
-        """The cached addresses for each name, from startup or from the last poll."""
+        """The cached addresses for each name, from startup."""
+        self._routes: PolledRoutes | None = None
+        if discovery := servers.directory.create_discovery(config.service, node, self._networks):
+            names = list(dict.fromkeys(self._list_called_names()))
+            self._routes = PolledRoutes(discovery, names, self._networks, entropy)
         self._call_counts: Counter[str] = Counter()
         """By name: the number of calls so far, for round robin."""
         self._failed_at: dict[str, Instant] = {}
@@ -266,14 +306,51 @@ class Server:
         )
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
-        """Probe the health check's dependencies; report True if all respond within `timeout`."""
-        self._probe_dependencies(
-            self._application.needs_for_health, "unhealthy", timeout, on_result
+        """Run a health probe; report True if the server and its dependencies respond in time."""
+        world = self._servers.world
+        probe = _QueuedProbe(timeout, world.now + timeout, on_result)
+        if self.health_depends_on_load and self._is_busy and self.container.listening:
+            self._waiting[probe] = None
+            world.env.call_in(timeout, self._on_probe_timeout, probe)
+        else:
+            self._respond_to_probe(probe)
+
+    def _respond_to_probe(self, probe: _QueuedProbe) -> None:
+        left = probe.deadline - self._servers.world.now
+        needs = self._application.needs_for_health
+        self._probe_dependencies(needs, "unhealthy", left, probe.on_result)
+
+    def _on_probe_timeout(self, probe: _QueuedProbe) -> None:
+        if probe not in self._waiting:
+            return
+        del self._waiting[probe]
+        self._servers.world.observe(
+            self.node,
+            "application.overloaded",
+            **dict(self.container.config.trace_fields),
+            timeout=probe.timeout / SECOND,
+            queued=len(self._waiting),
         )
+        probe.on_result(False)
+
+    def close_idle_connections(self) -> None:
+        """Send a FIN on each pooled connection. A pool that receives it discards the connection."""
+        now = self._servers.world.now
+        for connection in self.pooled_connections:
+            if connection.path.can_deliver_fin() and not connection.is_expired(now):
+                connection.is_closed = True
+        self.pooled_connections.clear()
 
     def end(self) -> None:
         """Drop all open requests, because the container has exited."""
         self._servers.remove(self)
+        if self.container.exit_code == LOST:
+            # Whether the machine has also lost power is known only after the crash.
+            self._servers.world.env.call_in(0, Server.close_idle_connections, self)
+        else:
+            self.close_idle_connections()
+        for key, connection in list(self._connection_pool.open.items()):
+            self._connection_pool.drop(key, connection, "the caller has ended")
         dropped = list(self._open)
         self._open.clear()
         self._waiting.clear()
@@ -328,33 +405,32 @@ class Server:
 
     def _poll_running_tasks(self, interval: Duration) -> None:
         """Poll the managers for the running tasks; keep the old list if they don't respond."""
-        if not self.container.running:
+        if self._routes is None or not self.container.running:
             return
-        for name in self._list_called_names():
-            tasks = self._servers.directory.running_tasks(name, self.node, self._networks)
-            if tasks is not None:
-                self._cached_addresses[name] = tasks
+        self._routes.poll()
         self._servers.world.env.call_in(interval, self._poll_running_tasks, interval)
 
     def find_stale_name(self) -> str:
         """Return a name whose cached task list is out of date, or an empty string if none is."""
-        if isinstance(self._application.resolve, int):
-            for name in self._list_called_names():
-                tasks = self._servers.directory.running_tasks(name, self.node, self._networks)
-                if tasks != self._cached_addresses.get(name):
-                    return name
-        return ""
+        return "" if self._routes is None else self._routes.find_stale_name()
 
     def _choose_destination(self, name: str) -> Destination | None:
         """Choose the next destination for a name or selector by round robin, or None if unknown."""
         choices: Sequence[Destination] = self._cached_addresses.get(name, ())
-        if self._application.resolve == "always":
+        if self._routes is not None:
+            choices = self._routes.destinations.get(name, ())
+        elif self._application.resolve == "always":
             services = self._servers.directory.select_services(name)
             choices = [Name(service, self._networks) for service in services]
         self._call_counts[name] += 1
         return choices[self._call_counts[name] % len(choices)] if choices else None
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def _is_busy(self) -> bool:
+        capacity = self._application.capacity
+        return capacity is not None and len(self._working) >= capacity
 
     def accept(self, exchange: Exchange) -> None:
         """Register an incoming request as in progress."""
@@ -375,8 +451,7 @@ class Server:
         Raises:
             RequestFailed: The response is an error.
         """
-        capacity = self._application.capacity
-        if capacity is not None and len(self._working) >= capacity:
+        if self._is_busy:
             self._waiting[exchange] = None
             exchange.set_wait_cause(f"{self.service} is overloaded")
             yield None
@@ -385,10 +460,13 @@ class Server:
             exchange.set_wait_cause(f"{self.service} takes too long")
         failure = yield from self._process_request(exchange)
         del self._working[exchange]
-        if self._waiting:
+        while self._waiting and not self._is_busy:
             following, _ = self._waiting.popitem(last=False)
-            self._working[following] = None
-            following.resume()
+            if isinstance(following, _QueuedProbe):
+                self._respond_to_probe(following)
+            else:
+                self._working[following] = None
+                following.resume()
         if failure is not None:
             raise failure
 
@@ -400,6 +478,8 @@ class Server:
         quorum = application.quorum
         if quorum and not self._servers.directory.has_quorum(self.node, quorum):
             return RequestFailed(SERVER_ERROR, f"{self.service} has no quorum")
+        if not upstream and self._is_out_of_space():  # A proxy writes nothing to forward a request.
+            return RequestFailed(SERVER_ERROR, f"{self.service} can't write to its full disk")
         if exchange.spec.depth >= MAX_CALL_DEPTH:
             return RequestFailed(SERVER_ERROR, f"the calls of {self.service} form a circle")
         calls = application.calls
@@ -413,6 +493,11 @@ class Server:
             if not succeeded and not call.is_optional:
                 return RequestFailed(SERVER_ERROR)
         return None
+
+    def _is_out_of_space(self) -> bool:
+        is_full = self._servers.world.hosts[self.node].disk.fault.full
+        task = self.container.config.task
+        return is_full and self._servers.directory.writes_to_local_disk(self.service, task)
 
     def _call_with_retries(self, exchange: Exchange, call: Call) -> Generator[None, None, bool]:
         """Make a call for a request, with retries; return True if it succeeds."""
@@ -460,6 +545,12 @@ class Server:
         spec = RequestSpec(self.node, to, call.timeout or left, context, self.service, depth, pool)
         if untried > 1:
             spec = spec._replace(connect_timeout=left // untried)
+        if self._routes is not None and (network := self._routes.find_foreign_network(to)):
+            spec = spec._replace(
+                pool=None,
+                connect_timeout=min(DIAL_TIMEOUT, spec.connect_timeout or DIAL_TIMEOUT),
+                obstacle=f"{self.service} can't reach {to.name} on the network {network}",
+            )
         on_outcome = partial(self._on_call_ended, exchange)
         exchange.open_call = Exchange(servers, spec, self._entropy, on_outcome)
         exchange.open_call.start()
@@ -475,10 +566,13 @@ class Server:
 
     def _build_no_destination_outcome(self, name: str) -> Outcome:
         callee = self._servers.get_service_name(Name(name, self._networks))
+        cause = f"{self.service} knows no task of {name}"
+        if self._routes is not None and (reason := self._routes.explain_missing(name)):
+            cause = f"{cause}: {reason}"
         return Outcome(
             self.node,
             error=SERVER_ERROR,
-            cause=f"{self.service} knows no task of {name}",
+            cause=cause,
             caller=self.service,
             callee=callee,
             is_callee_down=callee in self._servers.directory.select_services(name)

@@ -112,6 +112,10 @@ class Path:
         blocked = [link for link in (self._back, self._forward) if is_blocked(link)]
         return _find_link_loss_cause(blocked[0]) if blocked else ""
 
+    def can_deliver_fin(self) -> bool:
+        """Return True if a FIN from the server can reach the caller now."""
+        return self._target.port.powered and not is_blocked(self._back)
+
     def _find_node_failure(self) -> str:
         if not self._target.port.powered:
             return f"{self._target.name} is down"
@@ -124,18 +128,24 @@ class Path:
 
         Only a container's first response to a caller needs them. Then its ARP cache has the caller,
         and VXLAN learns the caller's node from the packets that arrive.
+
+        The addresses of a node's load balancer and standalone client count as one caller. In Docker
+        neither changes while the client is attached. Here the managers have no record of the
+        client, so they release the load balancer's address when the node loses its tasks.
         """
         entry, target, network = self._entry.name, self._target.name, self.route.network
         if entry == target:
             return ""
-        address, tables = self.tables.get_source_address(network), get_routing_tables(self._target)
+        addresses = self.tables.list_source_addresses(network)
+        tables = get_routing_tables(self._target)
         # Without dockerd the kernel keeps the entries that it has.
-        if not address or tables is None:
+        if not addresses or tables is None:
             return ""
-        node = find_node_by_address(target, tables, network, address)
-        if node == entry or (not node and address in self._neighbours):
-            self._neighbours.add(address)
-            return ""
+        for address in addresses:
+            node = find_node_by_address(target, tables, network, address)
+            if node == entry or (not node and address in self._neighbours):
+                self._neighbours.update(addresses)
+                return ""
         return f"{target} doesn't know the way back to {entry}"
 
     def draw_forward_delay(self) -> Duration:

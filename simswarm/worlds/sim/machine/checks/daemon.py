@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from simswarm.swarm.base.engine import ContainerConfig, Failed
-from simswarm.worlds.sim.machine.checks import logs, mounts, networks, process
+from simswarm.worlds.sim.machine.checks import logs, mounts, networks, process, space
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.refusal import Refusal
 
@@ -38,11 +38,13 @@ VERIFY: Sequence[Check] = (
 CREATE: Sequence[Check] = (
     process.check_command,
     logs.check_log_options,
+    space.check_space_to_create,
     process.check_credential_spec,
     mounts.check_mount_points,
     networks.check_host_network_at_creation,
 )
 START: Sequence[Check] = (
+    space.check_space_to_start,
     networks.check_nameservers,
     mounts.check_file_owners,
     mounts.check_volume_devices,

@@ -17,6 +17,7 @@ class Machine:
     folders: Folders = field(default_factory=Folders)
     volumes: dict[str, dict[str, str]] = field(default_factory=dict)
     """The `local` driver options of each volume that a container has created, by volume name."""
+    is_disk_full: bool = False
 
     @property
     def engine(self) -> str:

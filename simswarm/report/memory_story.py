@@ -1,0 +1,42 @@
+"""Describes the trace records about memory, for the story and for the path of a task."""
+
+from __future__ import annotations
+
+from simswarm.docker.units import format_size
+from simswarm.report.service_story import format_task_name
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+
+MAX_NEIGHBOURS = 3
+"""The maximum number of other containers that the description of an OOM kill names."""
+
+
+def describe_oom_kill(record: TraceRecord) -> str:
+    """Describe a `memory.kill` record: the victim, and the limit or the users of the memory."""
+    victim, limit = format_task_name(record), format_size(record.get("limit"))
+    if record.get("cause") == "limit":
+        return (
+            f"{victim} is out of memory on {record.node}: "
+            f"the kernel kills it at its limit of {limit}"
+        )
+    pairs = (entry.rpartition("=") for entry in record.get("neighbours"))
+    # The old and the new task of a slot have the same name.
+    users = [(f"another {name}" if name == victim else name, int(size)) for name, _, size in pairs]
+    if rest := users[MAX_NEIGHBOURS:]:
+        users[MAX_NEIGHBOURS:] = [
+            (plural(len(rest), "more container"), sum(size for _, size in rest))
+        ]
+    if record.get("other"):
+        users.append(("other processes", record.get("other")))
+    others = ", ".join(f"{name} {format_size(size)}" for name, size in users)
+    return (
+        f"{record.node} is out of memory ({limit}): the kernel kills {victim}, which uses "
+        f"{format_size(record.get('used'))}" + (f"; also in use: {others}" if others else "")
+    )
+
+
+def describe_other_memory_usage(record: TraceRecord) -> str:
+    """Describe a `memory.fault` record."""
+    if used := record.get("used"):
+        return f"other processes on {record.node} use {format_size(used)} of memory"
+    return f"other processes on {record.node} have freed their memory"

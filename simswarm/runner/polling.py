@@ -1,0 +1,138 @@
+"""Determines what a proxy learns when it polls the swarm for the tasks of a service.
+
+The proxy's settings come from `scenario/polling.py`. The random choices among the results are made
+in `worlds/sim/traffic/servers.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.polling import Polling
+from simswarm.scenario.services import Services
+from simswarm.scenario.traefik.backends import (
+    Backend,
+    Discovered,
+    Ignored,
+    RoutedByName,
+    select_traefik_labels,
+)
+from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.worlds.sim.traffic.applications import Candidates
+from simswarm.worlds.sim.traffic.routing import Address, Name
+
+
+class TaskDiscovery(NamedTuple):
+    """The view of the swarm that one task of a polling proxy has; implements `Discovery`."""
+
+    view: ClusterView
+    services: Services
+    polling: Polling
+    node: str
+    networks: Sequence[str]
+    """The ids of the task's own networks, without the ingress network."""
+    find_services: Callable[[str], list[ServiceFacts]]
+    """Returns the services that a name or selector refers to."""
+    upstreams: Collection[str]
+    """The names and selectors to which the proxy forwards flows."""
+
+    def list_poll_failures(self) -> list[str]:
+        """Return, for each engine that may receive a poll, why it fails, or an empty string."""
+        view, socket_proxy = self.view, self.polling.socket_proxy
+        if self.polling.asks == "managers":
+            return [_explain_unreachable_leader(view, self.node)]
+        if socket_proxy is None:
+            return [_explain_failing_socket(view, self.node)]
+        nodes = [
+            view.committed.node_name(task.node_id)
+            for name in view.committed.resolve_dns_name(socket_proxy, self.networks)
+            for task in _list_running_tasks(view.committed.services_by_name[name])
+        ]
+        failures = [
+            _explain_failing_socket(view, node)
+            for node in nodes
+            if node == self.node or view.can_containers_communicate(self.node, node)
+        ]
+        return failures or [f"it reaches no task of {socket_proxy}"]
+
+    def list_backends(self, name: str) -> list[Candidates]:
+        """Return the backends that a successful poll finds for a name or selector."""
+        backends: list[Candidates] = []
+        for service in self.find_services(name):
+            match self._classify(name, service):
+                case RoutedByName():
+                    backends.append((Name(service.name, tuple(self.networks)),))
+                case Discovered(network, uses_virtual_ip):
+                    backends += [
+                        self._select_candidates(addresses, network or self.polling.network)
+                        for addresses in _list_addresses(service, is_virtual=uses_virtual_ip)
+                    ]
+        return [candidates for candidates in backends if candidates]
+
+    def explain_ignored(self, name: str) -> str:
+        """Return the reason why the proxy has no route to a service, or an empty string."""
+        backends = (self._classify(name, service) for service in self.find_services(name))
+        return next((backend.reason for backend in backends if isinstance(backend, Ignored)), "")
+
+    def get_network_name(self, network: str) -> str:
+        """Return the name of the network with this id."""
+        found = self.view.committed.networks.get(network)
+        return network if found is None else found.spec.name
+
+    def _classify(self, name: str, service: ServiceFacts) -> Backend:
+        spec, provider = service.service.spec, self.polling.provider
+        is_configured = provider is not None and provider.swarm == "enabled"
+        if is_configured and name not in self.upstreams and not select_traefik_labels(spec.labels):
+            return RoutedByName()  # Traefik's own calls, such as for authentication, use DNS.
+        return self.polling.classify(spec)
+
+    def _select_candidates(self, addresses: Sequence[Address], wanted: str | None) -> Candidates:
+        if wanted is None:
+            return tuple(address for address in addresses if address.network in self.networks)[:1]
+        by_name = {self.get_network_name(address.network): address for address in addresses}
+        named = self.services.match_network(wanted, by_name)
+        return tuple(addresses) if named is None else (by_name[named],)
+
+
+def _explain_failing_socket(view: ClusterView, node: str) -> str:
+    if node not in view.members or not view.truth.is_functioning_manager(node):
+        return f"it uses the Docker socket of {node}, which is not a working manager"
+    return _explain_unreachable_leader(view, node)
+
+
+def _explain_unreachable_leader(view: ClusterView, node: str) -> str:
+    leader = view.truth.leader
+    reaches_leader = node == leader or (bool(leader) and view.can_communicate(node, leader))
+    if view.truth.is_up(node) and reaches_leader and view.has_working_leader():
+        return ""
+    return f"{node} reaches no working leader"
+
+
+def _list_running_tasks(service: ServiceFacts) -> list[Task]:
+    """Return the tasks whose actual and desired state are both running, as Traefik selects them."""
+    return [
+        task
+        for task in service.tasks.values()
+        if task.status.state == task.desired_state == TaskState.RUNNING
+    ]
+
+
+def _list_addresses(service: ServiceFacts, *, is_virtual: bool) -> Iterator[list[Address]]:
+    """Yield the addresses of each running task on all its networks, or else the virtual IPs."""
+    if is_virtual:
+        endpoint = service.service.endpoint
+        yield [
+            Address(service.name, ip.network_id, ip.address.partition("/")[0], is_virtual=True)
+            for ip in (() if endpoint is None else endpoint.virtual_ips)
+            if ip.address
+        ]
+        return
+    for task in _list_running_tasks(service):
+        yield [
+            Address(service.name, network.network_id, network.addresses[0].partition("/")[0])
+            for network in task.networks
+            if network.addresses
+        ]

@@ -1,0 +1,284 @@
+"""Warns about stacks in which Traefik won't find, or won't reach, its backends (W240 to W243)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from simswarm.docker.compose.model import Config
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Path
+from simswarm.scenario import proxies
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.loading.stack_files import LoadedStack
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
+from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.polling import SOCKET_HINT, Poller, Polling, list_task_networks
+from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.traefik.backends import (
+    PORT_LABEL_HINT,
+    Discovered,
+    Ignored,
+    has_port_label,
+    list_unknown_labels,
+    select_traefik_labels,
+)
+from simswarm.scenario.traefik.settings import Provider
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.model.constraints import Subject, node_matches, parse
+from simswarm.swarm.model.specs import NodeRole
+
+_LABELS = ("deploy", "labels")
+_VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
+
+
+class _Finding(NamedTuple):
+    code: str
+    service: KnownService
+    path: Path
+    """The path below the service."""
+    message: str
+    hint: str
+
+
+class _Traefik(NamedTuple):
+    service: KnownService | None
+    """Traefik's service, or None if it is deployed by a stack that isn't being checked."""
+    polling: Polling
+
+
+def lint_traefik(stacks: Sequence[LoadedStack], scenario: Scenario | None) -> Iterator[Problem]:
+    """Yield the warnings for the stacks of a scenario, or for one stack file without a scenario."""
+    if any(stack.has_errors for stack in stacks):
+        return
+    services = Services(scenario or Stack("", {}, stacks[0].config, stacks[0].services))
+    # A stack file is deployed with a prefix, even if a scenario runs it without one.
+    files = [stack.config for stack in stacks if not stack.base]
+    for finding in _list_findings(services, scenario, files):
+        config, key = finding.service.origin or (None, "")
+        for stack in stacks:
+            if stack.config == config:
+                path = stack.path(key, *finding.path)
+                yield stack.document.problem(
+                    finding.code, finding.message, path, finding.hint, key=True
+                )
+                break
+
+
+def _list_findings(
+    services: Services, scenario: Scenario | None, files: Sequence[Config]
+) -> Iterator[_Finding]:
+    instances = []
+    candidates = [
+        service for service in services if proxies.detect_proxy_program(service) == "traefik"
+    ]
+    for service in candidates:
+        application = None if scenario is None else scenario.applications.get(service.name)
+        written = (application and application.resolve) or Resolve()
+        if written.is_polling:
+            poller = Poller(service, written, services.socket_proxies)
+            polling = poller.configure(service.spec)
+            if message := poller.describe_missing_socket():
+                yield _Finding("W242", service, ("volumes",), message, SOCKET_HINT)
+            # The backends' own mistakes are reported even if Traefik can't reach Docker.
+            instances.append(_Traefik(service, polling._replace(reaches_docker=True)))
+            yield from _check_endpoint(service, polling, written, services, scenario)
+            yield from _check_traefik(service, polling, services, scenario)
+    if not candidates:
+        instances = [_Traefik(None, Polling(POLL_INTERVAL, None, "managers", None, Provider()))]
+    for service in services:
+        is_in_file = service.origin is not None and service.origin[0] in files
+        results = [
+            [
+                *_check_backend(service, traefik, services, is_in_file=is_in_file),
+                *_check_labels(service, traefik.polling, needs_port=scenario is None),
+            ]
+            for traefik in instances
+            if not _is_left_out(service, traefik)
+        ]
+        # With several instances of Traefik, a service needs only one that works.
+        if results and all(results):
+            yield from results[0]
+
+
+# ── Traefik's own service ────────────────────────────────────────────────────────────────────
+
+
+def _check_traefik(
+    traefik: KnownService, polling: Polling, services: Services, scenario: Scenario | None
+) -> Iterator[_Finding]:
+    provider = polling.provider
+    assert provider is not None, "Traefik always has provider settings"
+    if provider.invalid_option:
+        message = f"this version of Traefik doesn't start with {provider.invalid_option}"
+        hint = "Traefik 2 takes providers.docker.swarmMode, and Traefik 3 takes providers.swarm"
+        yield _Finding("W243", traefik, ("image",), message, hint)
+    if provider.swarm == "disabled" or polling.asks != "socket":
+        return
+    owners = [traefik]
+    if polling.socket_proxy is not None:
+        owners = services.find_by_name_or_alias(polling.socket_proxy)
+    for owner in owners:
+        if _may_run_on_worker(owner, scenario):
+            message = f"'{owner.name}' may run on a worker, whose Docker socket lists no services"
+            hint = "add deploy: {placement: {constraints: [node.role == manager]}}"
+            yield _Finding("W242", owner, (), message, hint)
+
+
+def _check_endpoint(
+    traefik: KnownService,
+    polling: Polling,
+    written: Resolve,
+    services: Services,
+    scenario: Scenario | None,
+) -> Iterator[_Finding]:
+    provider = polling.provider
+    if provider is None or provider.swarm != "enabled" or written.asks is not None:
+        return
+    host = provider.endpoint_host.lower().removeprefix("tasks.")
+    nodes = [] if scenario is None else [node.name.lower() for node in scenario.cluster.machines]
+    known = [*services.aliases, *nodes]
+    if (
+        not re.fullmatch(r"[\w-]+", host)
+        or host in (*known, "localhost")
+        or any(host.endswith(f"_{alias}") for alias in services.aliases)
+        or host in _list_extra_hosts(traefik)
+    ):
+        return
+    hint = did_you_mean(host, sorted(services.socket_proxies))
+    # A stack file can't list the nodes and other stacks, so only a likely typo is reported there.
+    if hint or (scenario is not None and written == Resolve()):
+        message = f"Traefik's endpoint names '{host}', which is no known service, alias or node"
+        hint = hint or did_you_mean(host, known) or "name a socket proxy or a manager"
+        yield _Finding("W242", traefik, ("command",), message, hint)
+
+
+def _list_extra_hosts(service: KnownService) -> list[str]:
+    if service.origin is None:
+        return []
+    config, key = service.origin
+    entries = (entry for own in config.services if own.name == key for entry in own.extra_hosts)
+    return [re.split("[:=]", entry.lower())[0] for entry in entries]
+
+
+def _may_run_on_worker(service: KnownService, scenario: Scenario | None) -> bool:
+    try:
+        constraints = parse(service.spec.task.placement.constraints)
+    except InvalidSpec:
+        return False
+    if scenario is not None:
+        nodes = build_scheduler_nodes(scenario.cluster)
+        workers = [node for node in nodes if node.role is NodeRole.WORKER]
+        return any(node_matches(constraints, node) for node in workers)
+    for constraint in constraints:
+        if constraint.subject is Subject.ROLE:
+            return constraint.equal == (constraint.value.lower() == "worker")
+    # A label or a host name may well select a manager.
+    return not any(
+        constraint.equal and constraint.subject not in (Subject.OS, Subject.ARCHITECTURE)
+        for constraint in constraints
+    )
+
+
+# ── the services behind Traefik ──────────────────────────────────────────────────────────────
+
+
+def _is_left_out(service: KnownService, traefik: _Traefik) -> bool:
+    """Return True if a service isn't meant to be a backend of this instance of Traefik."""
+    spec = service.spec
+    labels = select_traefik_labels((*spec.task.container.labels, *spec.labels))
+    backend = traefik.polling.classify(spec)
+    return (
+        not labels
+        or labels.get("traefik.enable", "").lower() == "false"
+        # Traefik's own labels define its dashboard and middlewares, which need no network.
+        or proxies.detect_proxy_program(service) == "traefik"
+        or (isinstance(backend, Ignored) and not backend.hint)
+    )
+
+
+def _check_backend(
+    service: KnownService, traefik: _Traefik, services: Services, *, is_in_file: bool
+) -> Iterator[_Finding]:
+    backend = traefik.polling.classify(service.spec)
+    on_container = select_traefik_labels(service.spec.task.container.labels)
+    on_service = select_traefik_labels(service.spec.labels)
+    is_misplaced = not on_container.keys() <= on_service.keys()
+    if is_misplaced and isinstance(backend, Discovered | Ignored):
+        message = f"Traefik's Swarm provider ignores the container labels of '{service.name}'"
+        yield _Finding("W243", service, ("labels",), message, "move them to deploy.labels")
+    elif isinstance(backend, Ignored):
+        message = f"Traefik ignores '{service.name}': {backend.reason}"
+        yield _Finding("W243", service, _LABELS, message, backend.hint)
+    elif isinstance(backend, Discovered):
+        yield from _check_networks(service, backend, traefik, services, is_in_file=is_in_file)
+
+
+def _check_labels(
+    service: KnownService, polling: Polling, *, needs_port: bool
+) -> Iterator[_Finding]:
+    name, spec = service.name, service.spec
+    if not isinstance(polling.classify(spec), Discovered):
+        return
+    for label, valid in list_unknown_labels(polling.provider or Provider(), spec).items():
+        message = f"Traefik doesn't know the label '{label}' of '{name}'"
+        yield _Finding("W243", service, _LABELS, message, did_you_mean(label, valid) or "remove it")
+    labels = select_traefik_labels(spec.labels)
+    # Traefik 1 takes the port from labels such as `traefik.port`.
+    has_port = has_port_label(spec) or any(map(_VERSION_1_PORT.fullmatch, labels))
+    if needs_port and labels and not has_port:
+        message = f"Traefik ignores '{name}': it has no port label"
+        yield _Finding("W243", service, _LABELS, message, PORT_LABEL_HINT)
+
+
+def _check_networks(
+    service: KnownService,
+    backend: Discovered,
+    traefik: _Traefik,
+    services: Services,
+    *,
+    is_in_file: bool,
+) -> Iterator[_Finding]:
+    name, proxy = service.name, traefik.service
+    networks = list_task_networks(service)
+    shared = [network for network in service.names if proxy is None or network in proxy.names]
+    if proxy is not None and not shared:
+        message = f"'{name}' shares no network with the proxy '{proxy.name}'"
+        hint = "attach both services to a common network"
+        yield _Finding("W241", service, ("networks",), message, hint)
+        return
+    wanted = backend.network or traefik.polling.network or ANY_NETWORK
+    named = services.match_network(wanted, networks)
+    provider = traefik.polling.provider or Provider()
+    # A scenario's `resolve` uses the scenario's names, which need no prefix.
+    is_from_stack = wanted in (backend.network, provider.network)
+    lacks_prefix = is_from_stack and named == wanted and named in services.stack_networks
+    if named is not None and named not in shared and not (lacks_prefix and is_in_file):
+        message = f"Traefik uses the network '{named}' for '{name}', but isn't attached to it"
+        hint = f"name a network that both use: {', '.join(shared)}"
+        yield _Finding("W241", service, _LABELS, message, hint)
+        return
+    if named is not None and not lacks_prefix:
+        return
+    if len(networks) <= 1 or (proxy is not None and networks == shared):
+        return  # Every choice works.
+    example = shared[0] if proxy is not None else "NETWORK"
+    if example in services.stack_networks:
+        example = f"STACK_{example}"
+    hint = f"set traefik.{provider.label_groups[0]}.network={example} in deploy.labels"
+    if wanted == ANY_NETWORK:
+        message = f"Traefik picks one of the networks of '{name}' at random: {', '.join(networks)}"
+        if provider.swarm == "unknown":
+            hint += ", unless Traefik's configuration names the network"
+        yield _Finding("W240", service, _LABELS, message, hint)
+        return
+    if lacks_prefix:
+        hint = f"write STACK_{wanted} with the stack's name, or give the network a `name`"
+    elif backend.network:
+        hint = did_you_mean(wanted, shared) or hint
+    message = f"'{name}' is on no network named '{wanted}', so Traefik picks one at random"
+    if lacks_prefix and not is_in_file:
+        message = f"this scenario's stack has no prefix, but in a real deployment {message}"
+    yield _Finding("W241", service, _LABELS, message, hint)

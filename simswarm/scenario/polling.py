@@ -1,0 +1,165 @@
+"""Describes a proxy that polls the swarm for tasks, from its `resolve` and Traefik's settings.
+
+The polls are simulated in `runner/polling.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Literal, NamedTuple
+
+from simswarm.scenario import proxies
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
+from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.traefik.backends import (
+    Backend,
+    Discovered,
+    Ignored,
+    RoutedByName,
+    classify_backend,
+    has_port_label,
+)
+from simswarm.scenario.traefik.settings import Provider, read_provider
+from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.swarm.model.specs import ServiceSpec, needs_ingress
+from simswarm.swarm.node.networks import INGRESS
+
+SOCKET_HINT = "mount /var/run/docker.sock, or set the provider's endpoint to a socket proxy"
+
+
+class Polling(NamedTuple):
+    """The complete settings of a service that polls."""
+
+    interval: Duration
+    network: str | None
+    """The network for services whose labels name none: a name, `any`, or None for a network that
+    the service shares with the proxy.
+    """
+    asks: Literal["socket", "managers"]
+    socket_proxy: str | None = None
+    """The DNS name of the service whose socket is used, or None for the proxy's own socket."""
+    provider: Provider | None = None
+    """Traefik's settings, or None for any other program."""
+    reaches_docker: bool = True
+    """False if Traefik has neither a socket nor an endpoint, and no `resolve` implies one."""
+
+    def list_networks(self, backend: KnownService, services: Services) -> list[str] | None:
+        """Return the networks among which the proxy chooses for a service's initial spec.
+
+        The result is None if the proxy ignores the service, and empty if it takes a shared network.
+        """
+        match self.classify(backend.spec):
+            case Ignored():
+                return None
+            case Discovered(label) if wanted := label or self.network:
+                named = services.match_network(wanted, list_task_networks(backend))
+                return list_task_networks(backend) if named is None else [named]
+        return []
+
+    def classify(self, spec: ServiceSpec) -> Backend:
+        """Return how the proxy treats a service."""
+        backend = Discovered() if self.provider is None else classify_backend(self.provider, spec)
+        if isinstance(backend, Discovered) and not self.reaches_docker:
+            return Ignored("Traefik can't reach Docker, because it mounts no Docker socket")
+        return backend
+
+
+class Poller(NamedTuple):
+    """A service that polls, with the inputs that determine its settings."""
+
+    service: KnownService
+    written: Resolve
+    socket_proxies: Collection[str]
+    """The lowercase DNS names of the services that mount their node's Docker socket."""
+
+    def configure(self, spec: ServiceSpec) -> Polling:
+        """Return the settings of the tasks that run one version of the service's spec."""
+        written = self.written
+        every = written.every if isinstance(written.every, int) else None
+        if proxies.detect_proxy_program(self.service) != "traefik":
+            return Polling(every or POLL_INTERVAL, written.network, written.asks or "managers")
+        provider = read_provider(spec.task.container, self.service.configs)
+        host = provider.endpoint_host.lower().removeprefix("tasks.")
+        socket_proxy = host if host in self.socket_proxies else None
+        uses_socket = socket_proxy is not None or (provider.has_socket and not host)
+        default_network = ANY_NETWORK if provider.swarm == "enabled" else None
+        return Polling(
+            interval=every or provider.interval,
+            network=written.network or provider.network or default_network,
+            asks=written.asks or ("socket" if uses_socket else "managers"),
+            socket_proxy=socket_proxy,
+            provider=provider,
+            reaches_docker=not provider.lacks_socket or written != Resolve(),
+        )
+
+    def describe_missing_socket(self) -> str:
+        """Return a warning if the service's initial spec can't reach Docker, or an empty string."""
+        if self.configure(self.service.spec).reaches_docker:
+            return ""
+        return f"'{self.service.name}' can't reach Docker: it mounts no Docker socket"
+
+
+def list_task_networks(service: KnownService) -> list[str]:
+    """Return the names of the networks on which a service's tasks have an address."""
+    return [*service.names, *([INGRESS] if needs_ingress(service.spec.endpoint) else [])]
+
+
+def is_traefik_polling(traefik: KnownService, backends: Sequence[KnownService]) -> bool:
+    """Return True if Traefik's Swarm provider determines the route to any of the backends."""
+    for version in traefik.versions:
+        provider = read_provider(version.task.container, traefik.configs)
+        for backend in backends:
+            if provider.swarm == "unknown" and not proxies.find_routing_label(traefik, backend):
+                continue
+            kinds = (classify_backend(provider, spec) for spec in backend.versions)
+            if not all(isinstance(kind, RoutedByName) for kind in kinds):
+                return True
+    return False
+
+
+def describe_inferred_polling(
+    poller: Poller, backends: Sequence[KnownService]
+) -> Assumption | None:
+    """Return the assumption about the settings that `resolve` omits, or None if there is none."""
+    polling, written = poller.configure(poller.service.spec), poller.written
+    provider, reasons = polling.provider, []
+    if written.every is None:
+        reasons.append("Traefik polls the list of tasks" if provider else "the default interval")
+    if provider is not None and written.network is None:
+        if provider.network:
+            reasons.append("its provider names the network")
+        elif polling.network == ANY_NETWORK:
+            reasons.append("only labels name a network")
+        elif any(len(backend.names) > 1 for backend in backends):
+            reasons.append("its configuration isn't visible, so a shared network is used")
+    if provider is not None and written.asks is None:
+        if polling.asks == "socket":
+            reasons.append(f"{polling.socket_proxy or 'it'} mounts the Docker socket")
+        elif not polling.reaches_docker:
+            reasons.append("it mounts no Docker socket, so it discovers no services")
+        elif provider.lacks_socket:
+            reasons.append("it is taken to reach a manager, although it mounts no Docker socket")
+        elif provider.swarm == "enabled":
+            reasons.append("its endpoint is taken to be a manager")
+    if provider is not None and provider.swarm == "enabled":
+        portless = {
+            backend.name: None
+            for backend in backends
+            if isinstance(polling.classify(backend.spec), Discovered)
+            and not has_port_label(backend.spec)
+        }
+        if portless:
+            reasons.append(f"a port label is implied for {', '.join(portless)}")
+    if not reasons:
+        return None
+    key = f"applications.{poller.service.name}.resolve"
+    return Assumption(key, _format_polling(polling), "; ".join(reasons))
+
+
+def _format_polling(polling: Polling) -> str:
+    every = format_duration(polling.interval)
+    if polling.network is None and polling.asks == "managers":
+        return every
+    network = "" if polling.network is None else f"network: {polling.network}, "
+    return f"{{every: {every}, {network}asks: {polling.asks}}}"

@@ -1,0 +1,234 @@
+"""Defines which directories hold a service's data, and whether two tasks may share them.
+
+    known_images.toml, `images` ──> the program's data directories ─┐
+    PGDATA, --datadir, …        ──> … moved                         ├──> ServiceData
+    the other writable mounts   ──> those that may hold data ───────┘
+
+This is the only definition: `data_kept`, the story, `check`, `plan`, `audit` and the inference of
+`state` all use it. `data_locations.py` determines where each directory is stored.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+
+from simswarm.scenario.data_locations import Location, is_inside, locate_directory, locate_mount
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.specs import ContainerSpec
+from simswarm.worlds.sim.machine.known_images import (
+    KnownImage,
+    find_known_versions,
+    load_known_images,
+)
+
+_USUAL_DATA = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
+"""Container paths where programs typically store data."""
+_WITHOUT_DATA = re.compile(
+    r"^(/usr/local)?/etc/(nginx|apache2|httpd|haproxy|php|mysql|postgresql|redis|prometheus"
+    r"|ssl/certs|hostname|hosts|localtime|timezone)(/|$)"
+    r"|^/(var/log|var/cache|var/lib/docker|tmp)(/|$)|^/docker-entrypoint"
+    r"|/(logs|node_modules|conf|conf\.d)/?$"
+    r"|\.(conf|cnf|cfg|ini|toml|ya?ml|sh|sql|log|pem|crt|key)$"
+)
+"""Container paths that hold only configuration, scripts, logs or caches."""
+_AUXILIARY = re.compile(
+    r"^/(etc|var/log|docker-entrypoint)|\.[a-z]{2,4}$"
+    r"|/(conf|config|configdb|auth|certs?|ssl|tls|scripts?|logs?|backups?|dumps?)(/|$)"
+)
+"""Container paths that don't hold the live data of a database or store."""
+_SOCKETS = re.compile(r"^(/var)?/run(/|$)|\.sock$")
+_COMMAND_PREFIX = re.compile(
+    r"""^([\s"'(]+|(\S*sh\s+-\w*c|exec|do|then|env|\w+=\S*|(gosu|su-exec)\s+\S+|\S*tini(\s+--)?"""
+    r"|(\S*sh\s+)?\S*entrypoint\S*)(\s|$))*"
+)
+"""The words of a command that only start the program that follows them."""
+_CLIENT = re.compile(r"dump|backup|restore|migrat|cron|client|\b(cli|sleep|tail|tar|rsync|cp)\b")
+"""Words that mark a command as a client, for an image whose server program is unknown."""
+
+
+class DataDirectory(Value, frozen=True):
+    """A directory that holds data of a service."""
+
+    path: str
+    """The path in the container."""
+    location: Location
+    is_exact: bool = False
+    """True for a data directory of the program; False for a mount with data somewhere in it."""
+    is_exclusive: bool = False
+    """True if a second server in this directory can damage the data."""
+
+    def has_same_files(self, other: DataDirectory) -> bool:
+        """Return True if two directories within one scope refer to the same data."""
+        own, others = self.location.address, other.location.address
+        return (
+            own == others
+            or (not self.is_exact and is_inside(others, own))
+            or (not other.is_exact and is_inside(own, others))
+        )
+
+
+class ServiceData(Value, frozen=True):
+    """The data of a service's containers. It is kept only if all of its directories are kept."""
+
+    image: KnownImage
+    """The facts about the image, including those that the scenario states."""
+    runs_server: bool
+    """False if the command seems to start a client, such as `pg_dump`, instead of the server."""
+    directories: tuple[DataDirectory, ...] = ()
+    is_in_memory: bool = False
+    """True if the command turns persistence off, so the server writes to no directory."""
+
+    @property
+    def mounted(self) -> list[DataDirectory]:
+        """The data directories that are on a mount of the service."""
+        return [entry for entry in self.directories if entry.location.kind != "unmounted"]
+
+    @property
+    def unmounted(self) -> list[DataDirectory]:
+        """The program's data directories that are on no mount, and vanish with the container."""
+        return [entry for entry in self.directories if entry.location.kind == "unmounted"]
+
+    @property
+    def persistent(self) -> list[DataDirectory]:
+        """The data directories that outlive a container."""
+        return [entry for entry in self.directories if entry.location.scope != "container"]
+
+
+def find_service_data(
+    service: str, container: ContainerSpec, scenario: Scenario | None
+) -> ServiceData:
+    """Return the directories in which a service's containers store data.
+
+    Args:
+        service: The service's name.
+        container: The spec of the containers.
+        scenario: The scenario whose `images`, `applications` and `audit.shared` apply, if any.
+    """
+    application = None if scenario is None else scenario.applications.get(service)
+    state = None if application is None else application.state
+    shared = () if scenario is None or scenario.audit is None else scenario.audit.shared
+    image = _choose_image_facts(service, container, scenario)
+    runs_server = _runs_server(image, container)
+    if state == "none":
+        return ServiceData(image, runs_server)
+    own = list(_find_program_directories(image, container, shared)) if runs_server else []
+    writable = [
+        DataDirectory(mount.target, location)
+        for mount in container.mounts
+        if not mount.read_only and not _SOCKETS.search(mount.target)
+        if (location := locate_mount(mount, shared)) is not None
+        if all(mount != entry.location.mount for entry in own)
+    ]
+    is_data_server = runs_server and image.holds in ("database", "store")
+    others = [entry for entry in writable if _may_hold_data(entry.path, is_data_server)]
+    if others and re.search(r"\.(conf|cnf)\b", _join_command(container)):
+        # The configuration file can move the data to one of the other mounts.
+        own = [entry for entry in own if entry.location.kind != "unmounted"]
+    if own:
+        pattern = image.in_memory_command
+        is_in_memory = bool(pattern and re.search(pattern, _join_command(container), re.DOTALL))
+        return ServiceData(image, runs_server, (*own, *others), is_in_memory)
+    if runs_server and image.is_exclusive and not _has_variable_directory(image, container):
+        others = [replace(entry, is_exclusive=True) for entry in others]
+    # A named volume is there to keep something, wherever it is mounted.
+    kept = [entry for entry in writable if state == "volume" or entry.location.kind == "volume"]
+    return ServiceData(image, runs_server, tuple(others or kept))
+
+
+def _may_hold_data(path: str, is_data_server: bool) -> bool:
+    if is_data_server and _AUXILIARY.search(path):
+        return False
+    return bool(_USUAL_DATA.search(path)) or not _WITHOUT_DATA.search(path)
+
+
+# ── the image ────────────────────────────────────────────────────────────────────────────────
+
+
+def _choose_image_facts(
+    service: str, container: ContainerSpec, scenario: Scenario | None
+) -> KnownImage:
+    """Return the facts about a container's image, with the scenario's statements applied."""
+    versions = find_known_versions(container.image)
+    # A tag such as `latest` may refer to any version, so assume one that the mounts were made for.
+    fitting = [
+        version
+        for version in versions
+        if version.data
+        and locate_directory(version.data[0], container.mounts, version.volumes, ()).mount
+    ]
+    image = (fitting or versions)[-1]
+    if image == KnownImage() and re.search("(^|[_-])(db|database)$", service):
+        image = _recognize_custom_database(container)
+    return image if scenario is None else scenario.image(container.image).override(image)
+
+
+def _recognize_custom_database(container: ContainerSpec) -> KnownImage:
+    """Return the facts about the database that a container's variables set up, without paths."""
+    for entry in load_known_images():
+        prefix = entry.variable_prefix
+        if prefix and any(variable.startswith(prefix) for variable in container.env):
+            return replace(entry, data=(), volumes=())
+    return KnownImage()
+
+
+def _join_command(container: ContainerSpec) -> str:
+    return " ".join((*container.command, *container.args))
+
+
+def _runs_server(image: KnownImage, container: ContainerSpec) -> bool:
+    """Return True if a container's command starts the image's server."""
+    script = _join_command(container).strip("; \n")
+    commands = [_COMMAND_PREFIX.sub("", part) for part in re.split(r"&&|[;&|\n]", script)]
+    if not commands[0] and len(commands) == 1:
+        return True
+    if commands[0].startswith("-"):
+        return True
+    if not image.server:
+        return _CLIENT.search(commands[-1].partition(" -")[0]) is None
+    programs = [command.split()[0].strip("\"'") for command in commands if command.strip()]
+    return any(
+        posixpath.basename(program) in image.server or program.endswith(".conf")
+        for program in programs
+    )
+
+
+# ── the program's data directories ───────────────────────────────────────────────────────────
+
+
+def _list_data_paths(image: KnownImage, container: ContainerSpec) -> list[str]:
+    """Return the image's data directories, as moved by the container's variables and flags."""
+    paths = dict(enumerate(image.data))
+    variables = dict(variable.partition("=")[::2] for variable in container.env)
+    for index, name in enumerate(image.data_variables):
+        if variables.get(name):
+            paths[index] = variables[name]
+    for flag in image.data_flags:
+        pattern = rf"""(?<![\w.-]){re.escape(flag)}[= ]["']?([^\s"';]+)"""
+        if values := re.findall(pattern, _join_command(container)):
+            paths[0] = values[-1]
+    return [path for value in paths.values() for path in value.split(",")]
+
+
+def _has_variable_directory(image: KnownImage, container: ContainerSpec) -> bool:
+    """Return True if a shell computes a data directory, which may then differ between tasks."""
+    return any("$" in path for path in _list_data_paths(image, container))
+
+
+def _find_program_directories(
+    image: KnownImage, container: ContainerSpec, shared: Sequence[str]
+) -> Iterator[DataDirectory]:
+    for written in _list_data_paths(image, container):
+        if not written.startswith("/") or "$" in written:
+            continue  # Only the mounts show where such a directory is.
+        path, is_exclusive = posixpath.normpath(written), image.is_exclusive
+        if image.has_directory_per_hostname:
+            path = posixpath.join(path, container.hostname).rstrip("/")
+            is_exclusive = is_exclusive and bool(container.hostname)
+        location = locate_directory(path, container.mounts, image.volumes, shared)
+        around = [mount for mount in container.mounts if is_inside(path, mount.target)]
+        innermost = max(around, key=lambda mount: len(mount.target), default=None)
+        if innermost is None or not innermost.read_only:
+            yield DataDirectory(path, location, is_exact=True, is_exclusive=is_exclusive)

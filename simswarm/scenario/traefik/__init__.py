@@ -1,0 +1,8 @@
+"""The rules by which Traefik finds its backends in a swarm.
+
+`settings.py` reads Traefik's static configuration from its service, `backends.py` applies that
+configuration to the labels of another service, and `constraints.py` evaluates the provider's
+constraint expression. `scenario/polling.py` combines the results with a scenario's `resolve`.
+
+Source: Traefik 2.11 and 3.7 (pkg/provider/docker, pkg/provider/constraints, pkg/cli).
+"""

@@ -1,0 +1,207 @@
+"""Reads the settings of Traefik's Swarm provider from the spec of Traefik's service.
+
+Traefik takes its static configuration from one source only: a file if it finds one, otherwise its
+flags if it has any, otherwise its environment variables.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import tomllib
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import PurePosixPath
+from typing import Literal
+
+from simswarm.files.problems import ScenarioErrors
+from simswarm.files.yamltext import Document
+from simswarm.scenario.model.applications import POLL_INTERVAL, SHORTEST_PERIOD
+from simswarm.swarm.base.time import Duration, parse_duration
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.image_names import repository
+from simswarm.swarm.model.specs import ContainerSpec
+
+_DEFAULT_FILES = tuple(
+    f"{folder}/traefik.{extension}"
+    for folder in ("/etc/traefik", "")
+    for extension in ("toml", "yaml", "yml")
+)
+_DEFAULT_ENDPOINT = "unix:///var/run/docker.sock"
+_VERSION_TAG = re.compile(r":v?([0-9]{1,3}(?:\.[0-9]{1,3}){0,2})(?:[-@]|$)")
+_FIRST_WITH_SWARM_LABELS = (3, 2, 2)
+_OTHER_PROVIDER = re.compile(r"providers\.(?!docker|swarm|providersthrottle)")
+
+Options = Mapping[str, str]
+"""Static options by their lowercase path, such as `providers.swarm.network`."""
+
+
+class Provider(Value, frozen=True):
+    """The settings by which Traefik discovers services. The defaults are Traefik's own."""
+
+    swarm: Literal["enabled", "disabled", "unknown"] = "unknown"
+    """The state of the Swarm provider; `unknown` if the configuration isn't visible."""
+    interval: Duration = POLL_INTERVAL
+    network: str = ""
+    """The network for services whose labels name none."""
+    is_exposed_by_default: bool = True
+    constraints: str = ""
+    endpoint_host: str = ""
+    """The host name of the Docker API, or an empty string for a Unix socket."""
+    has_socket: bool = False
+    """True if the Docker socket of Traefik's node is mounted."""
+    lacks_socket: bool = False
+    """True if the Swarm provider's endpoint is a Unix socket that no mount provides."""
+    label_groups: tuple[str, ...] = ("swarm", "docker")
+    """The groups of labels, as in `traefik.swarm.network`, that this version reads."""
+    reads_containers: bool = False
+    """True if the provider for plain containers is enabled, which reads container labels."""
+    has_other_providers: bool = False
+    """True if routes can also come from a file or a key-value store."""
+    invalid_option: str = ""
+    """An option of another major version, with which Traefik refuses to start."""
+
+
+def is_true(value: str) -> bool:
+    """Return True if Traefik reads the value of a label or option as true."""
+    return value.lower() in ("true", "t", "1")
+
+
+def mounts_docker_socket(container: ContainerSpec) -> bool:
+    """Return True if a container can use the Docker socket of its node."""
+    return any(
+        mount.source.endswith("docker.sock") or mount.source.rstrip("/") in ("/run", "/var/run")
+        for mount in container.mounts
+    )
+
+
+def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Provider:
+    """Return the provider settings of a Traefik container.
+
+    Args:
+        container: The container spec of Traefik's service.
+        configs: The content of the swarm configs that are known, by name.
+    """
+    options = _read_options(container, configs)
+    version = _parse_version(container.image)
+    has_docker = _is_enabled(options, "providers.docker")
+    is_swarm_mode = has_docker and is_true(options.get("providers.docker.swarmmode", ""))
+    has_swarm = _is_enabled(options, "providers.swarm")
+    has_others = any(map(_OTHER_PROVIDER.match, options))
+    swarm: Literal["enabled", "disabled", "unknown"] = "unknown"
+    if has_swarm or is_swarm_mode:
+        swarm = "enabled"
+    elif has_docker or has_others:
+        swarm = "disabled"
+    prefix = "providers.swarm." if has_swarm else "providers.docker."
+    own = {key.removeprefix(prefix): options[key] for key in options if key.startswith(prefix)}
+    # A tag such as `3.2` stands for the latest release that begins with these numbers.
+    is_old = is_swarm_mode or version < _FIRST_WITH_SWARM_LABELS[: len(version)]
+    host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", own.get("endpoint", ""))
+    return Provider(
+        swarm=swarm,
+        interval=_parse_interval(own.get("refreshseconds") or own.get("swarmmoderefreshseconds")),
+        network=own.get("network", ""),
+        is_exposed_by_default=is_true(own.get("exposedbydefault", "true")),
+        constraints=own.get("constraints", ""),
+        endpoint_host=host[1] if host else "",
+        has_socket=mounts_docker_socket(container),
+        lacks_socket=swarm == "enabled" and _lacks_socket(container, own.get("endpoint", "")),
+        label_groups=("docker",) if is_old else ("swarm", "docker"),
+        reads_containers=has_docker and not is_swarm_mode,
+        has_other_providers=has_others,
+        invalid_option=_find_invalid_option(options, version),
+    )
+
+
+def _lacks_socket(container: ContainerSpec, endpoint: str) -> bool:
+    scheme, _, path = (endpoint or _DEFAULT_ENDPOINT).partition("://")
+    if scheme != "unix" or mounts_docker_socket(container):
+        return False
+    # `/var/run` is a link to `/run`.
+    socket = PurePosixPath(path.removeprefix("/var"))
+    return not any(
+        socket.is_relative_to(mount.target.removeprefix("/var")) for mount in container.mounts
+    )
+
+
+def _is_enabled(options: Options, section: str) -> bool:
+    has_options = any(key.startswith(f"{section}.") for key in options)
+    return has_options or is_true(options.get(section, ""))
+
+
+def _parse_version(image: str) -> tuple[int, ...]:
+    """Return the numbers in the tag of the official image; empty for any other image or tag."""
+    tag = _VERSION_TAG.search(image) if repository(image) == "traefik" else None
+    return tuple(map(int, tag[1].split("."))) if tag else ()
+
+
+def _find_invalid_option(options: Options, version: tuple[int, ...]) -> str:
+    if version[:1] == (2,) and _is_enabled(options, "providers.swarm"):
+        return "providers.swarm"
+    if version[:1] == (3,) and "providers.docker.swarmmode" in options:
+        return "providers.docker.swarmMode"
+    return ""
+
+
+def _parse_interval(text: str | None) -> Duration:
+    if not text:
+        return POLL_INTERVAL
+    try:
+        interval = parse_duration(f"{text}s" if text.isdecimal() else text)
+    except ValueError:
+        return POLL_INTERVAL
+    return interval if interval >= SHORTEST_PERIOD else POLL_INTERVAL
+
+
+# ── the sources of the static configuration ──────────────────────────────────────────────────
+
+
+def _read_options(container: ContainerSpec, configs: Mapping[str, bytes]) -> Options:
+    """Return the options from the source that Traefik uses; empty if the source is unreadable."""
+    flags = dict(_parse_flags((*container.command, *container.args)))
+    files: dict[str, bytes | None] = {mount.target: None for mount in container.mounts}
+    for secret in container.secrets:
+        files[posixpath.join("/run/secrets", secret.file or secret.name)] = None
+    for config in container.configs:
+        files[posixpath.join("/", config.file or config.name)] = configs.get(config.name)
+    if named := flags.get("configfile"):
+        path = posixpath.normpath(posixpath.join("/", named))
+        return _parse_file(path, files.get(path))
+    for path in _DEFAULT_FILES:
+        if path in files:
+            return _parse_file(path, files[path])
+    variables = (entry.partition("=") for entry in container.env)
+    return flags or {
+        name.removeprefix("TRAEFIK_").lower().replace("_", "."): value
+        for name, _, value in variables
+        if name.startswith("TRAEFIK_")
+    }
+
+
+def _parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+    for word, following in zip(words, (*words[1:], "--"), strict=False):
+        if word.startswith("--"):
+            name, equals, value = word[2:].partition("=")
+            if not equals:
+                value = "true" if following.startswith("-") else following
+            yield name.lower(), value
+
+
+def _parse_file(path: str, content: bytes | None) -> Options:
+    if content is None:
+        return {}
+    try:
+        text = content.decode()
+        data = tomllib.loads(text) if path.endswith(".toml") else Document(text, path).data
+        return dict(_flatten(data, ()))
+    except (ValueError, RecursionError, ScenarioErrors):
+        return {}
+
+
+def _flatten(data: object, path: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    if isinstance(data, Mapping) and data:
+        for key, value in data.items():
+            yield from _flatten(value, (*path, str(key).lower()))
+    else:
+        # An empty section enables a provider with its defaults.
+        yield ".".join(path), "true" if data in (None, {}) else str(data)

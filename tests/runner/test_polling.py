@@ -1,0 +1,329 @@
+"""Traefik finds its backends by the rules of its Swarm provider, and `check` warns about them."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from simswarm.cli.app import run as cli
+from simswarm.live.container_support import check_container_support
+from simswarm.runner.runner import play
+from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.loading.load import load_locked, load_scenario
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.traefik.constraints import matches_constraints
+
+REPORT = Path(__file__).parents[1] / "data" / "applications" / "proxy-picks-the-wrong-network.yaml"
+SOCKET = ["/var/run/docker.sock:/var/run/docker.sock"]
+SWARM = "--providers.swarm"
+V2 = {"image": "traefik:v2.11", "command": ["--providers.docker.swarmMode=true"]}
+NAMED = "traefik.swarm.network=front"
+RULE = "traefik.http.routers.app.rule=Path(`/`)"
+PORT = "traefik.http.services.app.loadbalancer.server.port=80"
+
+
+def on(role: str) -> dict[str, Any]:
+    return {"deploy": {"placement": {"constraints": [f"node.role == {role}"]}}}
+
+
+def flags(*words: str) -> dict[str, Any]:
+    return {"command": [SWARM, *words]}
+
+
+def app(*labels: str, **deploy: Any) -> dict[str, Any]:
+    return {"deploy": {"replicas": 2, "labels": ["traefik.enable=true", *labels], **deploy}}
+
+
+def build(proxy: dict[str, Any], backend: dict[str, Any], **keys: Any) -> dict[str, Any]:
+    """Return a scenario in which Traefik is on `front`, and `app` on `back` and `front`."""
+    traefik = {"image": "traefik:v3", "ports": ["80:80"], "networks": ["front"], "volumes": SOCKET}
+    services = {
+        "traefik": traefik | flags() | on("manager") | proxy,
+        "app": {"image": "app:1", "networks": ["back", "front"], **backend},
+        **keys.pop("services", {}),
+    }
+    networks = {"front": {"name": "front"}, "back": {}}
+    return {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 1},
+        "stack": {"services": services, "networks": networks, **keys.pop("stack", {})},
+        "applications": {"traefik": {"resolve": "1s"}},
+        "traffic": [{"to": "app", "through": "traefik", "rate": "2/s", "timeout": "1s"}],
+        "until": "12s",
+        **keys,
+    }
+
+
+def load(data: dict[str, Any]) -> Scenario:
+    return load_scenario(json.dumps(data), runnable=True)
+
+
+def measure(scenario: Scenario) -> str:
+    """Return how many requests fail: `none`, `some` or `all`."""
+    (flow,) = play(scenario).result["traffic"]
+    assert flow["requests"] > 10
+    failed = flow["failed"]
+    return "none" if not failed else "all" if failed >= flow["requests"] - 2 else "some"
+
+
+def check(data: dict[str, Any], folder: Path, capsys: pytest.CaptureFixture[str]) -> str:
+    (folder / "file.yaml").write_text(json.dumps(data, indent=1))
+    cli(["check", str(folder / "file.yaml")])
+    return "".join(capsys.readouterr())
+
+
+def list_codes(output: str) -> str:
+    return " ".join(code for code in ("W240", "W241", "W242", "W243") if code in output)
+
+
+CASES = {
+    "no network named": ({}, app(), "some", "W240"),
+    "label": ({}, app(NAMED), "none", ""),
+    "older label": ({}, app("traefik.docker.network=front"), "none", ""),
+    "both labels": ({}, app(NAMED, "traefik.docker.network=front"), "all", "W243"),
+    "flag": (flags(f"{SWARM}.network=front"), app(), "none", ""),
+    "label over flag": (flags(f"{SWARM}.network=back"), app(NAMED), "none", ""),
+    "variable": (
+        {"command": [], "environment": ["TRAEFIK_PROVIDERS_SWARM_NETWORK=front"]},
+        app(),
+        "none",
+        "",
+    ),
+    "variable and flags": (
+        {"environment": ["TRAEFIK_PROVIDERS_SWARM_NETWORK=front"]},
+        app(),
+        "some",
+        "W240",
+    ),
+    "unknown network": ({}, app("traefik.swarm.network=frnt"), "some", "W241"),
+    "foreign network": ({}, app("traefik.swarm.network=back"), "all", "W241"),
+    "prefixed network": ({"networks": ["back"]}, app("traefik.swarm.network=a_back"), "none", ""),
+    "missing prefix": ({"networks": ["back"]}, app("traefik.swarm.network=back"), "none", "W241"),
+    "missing prefix, one network": (
+        {"networks": ["back"]},
+        app("traefik.swarm.network=back") | {"networks": ["back"]},
+        "none",
+        "",
+    ),
+    "all networks shared": ({"networks": ["front", "back"]}, app(), "none", ""),
+    "one network": ({}, app() | {"networks": ["front"]}, "none", ""),
+    "no shared network": ({}, app() | {"networks": ["back"]}, "all", "W241"),
+    "ingress": ({}, app() | {"networks": ["front"], "ports": ["81:80"]}, "some", "W240"),
+    "version 2": (V2, app("traefik.docker.network=front"), "none", ""),
+    "version 2, new label": (V2, app(NAMED), "some", "W240"),
+    "version 3.1, new label": ({"image": "traefik:v3.1"}, app(NAMED), "some", "W240"),
+    "version 3.2, new label": ({"image": "traefik:v3.2"}, app(NAMED), "none", ""),
+    "version 3, swarmMode": (V2 | {"image": "traefik:3"}, app(), "all", "W243"),
+    "no swarm provider": ({"command": ["--providers.docker"]}, app(NAMED), "all", "W243"),
+    "virtual IP": ({}, app(NAMED, "traefik.swarm.lbswarm=true"), "none", ""),
+    "any virtual IP": ({}, app("traefik.swarm.lbswarm=true"), "some", "W240"),
+    "no virtual IP": ({}, app("traefik.swarm.lbswarm=true", endpoint_mode="dnsrr"), "all", "W243"),
+    "worker": (on("worker"), app(NAMED), "all", "W242"),
+    "worker, remote": (on("worker") | flags(f"{SWARM}.endpoint=tcp://m:1"), app(NAMED), "none", ""),
+    "container labels": ({}, {"labels": ["traefik.enable=true", NAMED]}, "all", "W243"),
+    "not enabled": (
+        flags(f"{SWARM}.exposedByDefault=false"),
+        {"deploy": {"labels": [NAMED, RULE, PORT]}},
+        "all",
+        "W243",
+    ),
+    "router and port": ({}, app(NAMED, RULE, PORT), "none", ""),
+    "router without port": ({}, app(NAMED, RULE), "all", "W243"),
+    "constraint met": (flags(f"{SWARM}.constraints=Label(`a`,`b`)"), app(NAMED, "a=b"), "none", ""),
+    "constraint not met": (flags(f"{SWARM}.constraints=Label(`a`,`b`)"), app(NAMED), "all", ""),
+    "file provider": (flags("--providers.file.directory=/d"), {}, "none", ""),
+    "unreadable file": ({"volumes": ["/t.yml:/etc/traefik/traefik.yml"]}, app(), "none", "W240"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_requests_and_warnings_follow_the_providers_rules(
+    case: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    proxy, backend, failures, codes = CASES[case]
+    data = build(proxy, backend)
+    assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == (failures, codes)
+
+
+@pytest.mark.slow
+def test_the_reported_stack_loses_requests_only_without_the_label() -> None:
+    unnamed, named = play(load_scenario(REPORT.read_text(), runnable=True)).result["traffic"]
+    assert (unnamed["failed"] > 0, named["failed"]) == (True, 0)
+
+
+@pytest.mark.parametrize(("role", "failures"), [("manager", "none"), ("worker", "all")])
+def test_a_socket_proxy_must_run_on_a_manager(role: str, failures: str) -> None:
+    socket_proxy = {"image": "socket:1", "volumes": SOCKET, "networks": ["front"], **on(role)}
+    proxy = on("worker") | flags(f"{SWARM}.endpoint=tcp://api:2375") | {"volumes": []}
+    assert measure(load(build(proxy, app(NAMED), services={"api": socket_proxy}))) == failures
+
+
+@pytest.mark.parametrize(
+    ("proxy", "applications", "failures", "codes"),
+    [
+        ({}, {}, "all", "W242"),
+        ({}, {"traefik": {"resolve": "1s"}}, "none", ""),
+        ({"command": []}, {}, "none", ""),
+        ({"volumes": ["/srv/api.sock:/run/docker.sock"]}, {}, "none", ""),
+        (flags(f"{SWARM}.endpoint=tcp://m1:2375"), {}, "none", ""),
+    ],
+)
+def test_traefik_needs_a_socket_or_an_endpoint(
+    proxy: dict[str, Any],
+    applications: dict[str, Any],
+    failures: str,
+    codes: str,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    data = build({"volumes": [], **proxy}, app(NAMED), applications=applications)
+    assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == (failures, codes)
+
+
+def test_a_run_warns_about_a_missing_socket() -> None:
+    result = play(load(build({"volumes": []}, app(NAMED), applications={}))).result
+    assert any("'traefik' can't reach Docker" in warning for warning in result["warnings"])
+
+
+@pytest.mark.parametrize(
+    ("host", "is_reported"),
+    [("sokc", True), ("tasks.sokc", True), ("sock", False), ("a_sock", False), ("sokc.lan", False)],
+)
+def test_check_warns_about_a_misspelled_endpoint(
+    host: str, is_reported: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    sock = {"image": "socket:1", "volumes": SOCKET, "networks": ["front"], **on("manager")}
+    proxy = flags(f"{SWARM}.endpoint=tcp://{host}:2375") | {"volumes": []}
+    data = build(proxy, app(NAMED), services={"sock": sock}, applications={})
+    output = check(data, tmp_path, capsys)
+    assert ("W242" in output, "did you mean 'sock'?" in output) == (is_reported, is_reported)
+
+
+@pytest.mark.parametrize(
+    ("resolve", "proxy", "failures"),
+    [
+        ({"network": "front"}, {}, "none"),
+        ({"network": "any", "every": "1s"}, flags(f"{SWARM}.network=front"), "some"),
+        ({"network": "front", "asks": "managers"}, on("worker"), "none"),
+        ({"asks": "socket"}, {"image": "lb:1", "command": [], **on("worker")}, "all"),
+        ("always", on("worker"), "none"),
+    ],
+)
+def test_resolve_overrides_what_is_inferred(
+    resolve: object, proxy: dict[str, Any], failures: str
+) -> None:
+    scenario = load(build(proxy, app(), applications={"traefik": {"resolve": resolve}}))
+    assert measure(load_locked(format_locked_scenario(scenario))) == failures
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_updated", [False, True])
+def test_traefik_keeps_its_last_routes_on_a_demoted_node(is_updated: bool) -> None:
+    proxy = {"deploy": {"placement": {"constraints": ["node.hostname == m1"]}}}
+    events = [{"at": "1s", "docker": "node demote m1"}]
+    if is_updated:
+        events.append({"at": "20s", "docker": "service scale app=1"})
+    data = build(proxy, app(NAMED), cluster={"managers": 3}, events=events, until="60s")
+    (flow,) = play(load(data)).result["traffic"]
+    # Half of the 80 requests after the update go to the task that no longer exists.
+    assert flow["failed"] > 30 if is_updated else flow["failed"] == 0
+
+
+@pytest.mark.slow
+def test_a_redeployed_traefik_uses_its_new_flags() -> None:
+    fixed = build(flags(f"{SWARM}.network=front"), app())["stack"]
+    data = build(flags(f"{SWARM}.network=back"), app(), events=[{"at": "5s", "deploy": fixed}])
+    assert measure(load(data | {"until": "40s"})) == "some"
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("traefik.yml", "providers: {swarm: {network: back, refreshSeconds: 5}}"),
+        ("traefik.toml", '[providers.swarm]\nnetwork = "back"\nrefreshSeconds = "5s"'),
+    ],
+)
+def test_a_config_replaces_the_flags(name: str, text: str, tmp_path: Path) -> None:
+    (tmp_path / name).write_text(text)
+    proxy = {"configs": [{"source": "static", "target": f"/etc/traefik/{name}"}]}
+    data = build(proxy, app(PORT), applications={}, stack={"configs": {"static": {"file": name}}})
+    (tmp_path / "scenario.yaml").write_text(json.dumps(data))
+    scenario = load_scenario(tmp_path / "scenario.yaml")
+    for loaded in (scenario, load_locked(format_locked_scenario(scenario))):
+        (assumption,) = infer_applications(loaded).assumptions
+        assert assumption.value == "{every: 5s, network: back, asks: socket}"
+
+
+def test_the_default_cluster_puts_the_label_of_traefiks_constraint_on_a_manager() -> None:
+    data = build(
+        {"deploy": {"placement": {"constraints": ["node.labels.certs == true"]}}}, app(NAMED)
+    )
+    del data["cluster"]
+    assert measure(load(data)) == "none"
+
+
+@pytest.mark.parametrize(
+    ("resolve", "expected"),
+    [
+        ({"network": "frnt"}, ("E183", "did you mean 'front'?")),
+        ({"every": "once", "asks": "socket"}, ("E125", "set 'every' to a duration")),
+        ({"asks": "sockets"}, ("E104", "socket")),
+    ],
+)
+def test_an_invalid_resolve_is_an_error_with_a_hint(
+    resolve: object, expected: tuple[str, str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    output = check(
+        build({}, app(), applications={"traefik": {"resolve": resolve}}), tmp_path, capsys
+    )
+    assert all(text in output for text in expected)
+
+
+@pytest.mark.parametrize(
+    ("proxy", "backend", "codes"),
+    [
+        ({}, app(NAMED, PORT), ""),
+        ({}, app() | {"networks": ["front"]}, "W243"),
+        ({}, app(NAMED, PORT, "traefik.swarm.lbswam=true"), "W243"),
+        ({"volumes": []}, app(NAMED, PORT), "W242"),
+        (flags(f"{SWARM}.endpoint=tcp://elsewhere:2375"), app(NAMED, PORT), ""),
+        ({"deploy": {}}, app(NAMED, PORT), "W242"),
+        ({"networks": ["back"]}, app("traefik.swarm.network=back", PORT), "W241"),  # no prefix
+        ({"networks": ["back"]}, app("traefik.swarm.network=shop_back", PORT), ""),
+        ({"image": "other:1", "command": []}, app(PORT), "W240"),  # Traefik is in another stack
+    ],
+)
+def test_check_warns_about_plain_stack_files(
+    proxy: dict[str, Any],
+    backend: dict[str, Any],
+    codes: str,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    stack = build(proxy, backend)["stack"] | {"version": "3.9"}
+    assert list_codes(check(stack, tmp_path, capsys)) == codes
+
+
+@pytest.mark.parametrize(("backend", "is_rejected"), [(app(), True), (app(NAMED), False)])
+def test_a_live_run_rejects_a_random_network(backend: dict[str, Any], is_rejected: bool) -> None:
+    codes = [code for code, *_ in check_container_support(load(build({}, backend)), None)]
+    assert ("E402" in codes) == is_rejected
+
+
+@pytest.mark.parametrize(
+    ("expression", "expected"),
+    [
+        ('Label("a", "1") && !Label(`b`, `2`)', False),
+        ("Label(`a`, `1`) || Label(`a`, `2`) && Label(`b`, `3`)", True),
+        ("(Label(`a`, `1`) || Label(`a`, `2`)) && Label(`b`, `3`)", False),
+        ("LabelRegex(`b`, `^[3-9]`)", False),
+        ("Label(`a`", True),
+    ],
+)
+def test_constraints_combine_label_tests(expression: str, expected: bool) -> None:
+    assert matches_constraints(expression, {"a": "1", "b": "2"}) == expected

@@ -1,0 +1,104 @@
+"""The directories that hold a service's data, and the warnings of `check` about them."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from simswarm.scenario.loading.load import check
+from simswarm.scenario.service_data import find_service_data
+from simswarm.swarm.model.specs import ContainerSpec, Mount
+
+DATA = "/var/lib/postgresql/data"
+
+
+@pytest.mark.parametrize(
+    ("image", "target", "keys", "is_kept"),
+    [
+        ("postgres:16", f"{DATA}/", {}, True),
+        ("postgres:16", "/var/lib/postgresql", {}, False),
+        ("postgres:18", "/var/lib/postgresql", {}, True),
+        ("postgres:18", DATA, {}, False),
+        ("postgres:18", DATA, {"env": (f"PGDATA={DATA}",)}, True),
+        ("postgres", DATA, {}, True),
+        ("postgres", "/var/lib/postgresql", {}, True),
+        ("postgres:16", DATA, {"env": ("PGDATA=/pgdata",)}, False),
+        ("mongo:7", "/data", {}, False),
+        ("mongo:7", "/data", {"args": ("mongod", "--dbpath", "/data/rows")}, True),
+        ("mysql:8", "/rows", {"args": ("--datadir=/rows",)}, True),
+        ("redis:7", "/rows", {}, False),
+        ("redis:7", "/rows", {"args": ("redis-server", "/etc/redis.conf")}, True),
+        ("shop/postgres:16", "/rows", {}, True),
+    ],
+)
+def test_a_volume_must_hold_the_programs_data_directory(image, target, keys, is_kept):
+    container = ContainerSpec(image, mounts=(Mount("volume", "v", target),), **keys)
+    data = find_service_data("app", container, None)
+    assert (bool(data.persistent), not data.unmounted) == (True, is_kept)
+
+
+@pytest.mark.parametrize(
+    ("command", "runs_server"),
+    [
+        ("", True),
+        ("-c max_connections=200", True),
+        ("postgres -c max_connections=200", True),
+        ("bash -c chown -R 999 /x && exec docker-entrypoint.sh postgres", True),
+        ("sh -c while true; do pg_dump -U postgres; sleep 1h; done", False),
+        ("/backup.sh", False),
+        ("sleep infinity", False),
+    ],
+)
+def test_a_client_is_distinguished_from_the_server(command, runs_server):
+    container = ContainerSpec("postgres:16", args=tuple(command.split()))
+    assert find_service_data("app", container, None).runs_server is runs_server
+
+
+def list_codes(services: dict, **sections) -> list[str]:
+    stack = {"services": services, "volumes": {"pg": {}, "slot": {"name": "pg-{{.Task.Slot}}"}}}
+    scenario = {"simswarm": 1, "cluster": {"managers": 1, "workers": 2}, "stack": stack}
+    return [problem.code for problem in check(json.dumps(scenario | sections, indent=1))]
+
+
+def postgres(volume: str = f"pg:{DATA}", **deploy) -> dict:
+    return {"image": "postgres:16", "volumes": [volume], "deploy": deploy}
+
+
+VISUALIZER = {
+    "image": "dockersamples/visualizer:stable",
+    "volumes": ["/var/run/docker.sock:/var/run/docker.sock"],
+}
+ON_MANAGERS = {"deploy": {"placement": {"constraints": ["node.role == manager"]}}}
+
+
+@pytest.mark.parametrize(
+    ("services", "codes"),
+    [
+        ({"db": postgres()}, []),
+        ({"db": postgres(update_config={"order": "start-first"})}, ["W250"]),
+        ({"db": postgres(replicas=3)}, []),
+        ({"db": postgres(replicas=4)}, ["W250"]),
+        ({"db": postgres(f"slot:{DATA}", replicas=4)}, []),
+        ({"db": postgres(f"/mnt/nfs/db:{DATA}", replicas=2)}, ["W250"]),
+        ({"a": postgres(), "b": postgres()}, ["W250"]),
+        ({"a": postgres(), "b": postgres(f"pg:{DATA}:ro")}, []),
+        ({"db": postgres("pg:/data")}, ["W251"]),
+        ({"ui": VISUALIZER}, ["W252"]),
+        ({"ui": VISUALIZER | ON_MANAGERS}, []),
+    ],
+)
+def test_check_warns_about_endangered_data_and_missing_managers(services, codes):
+    assert list_codes(services) == codes
+
+
+@pytest.mark.parametrize(
+    ("keys", "code"),
+    [
+        ({"data": "var/lib"}, "E110"),
+        ({"holds": "databse"}, "E104"),
+        ({"holds": "nothing", "data": "/x"}, "E125"),
+    ],
+)
+def test_invalid_facts_are_errors(keys, code):
+    assert list_codes({"db": postgres()}, images={"postgres:16": keys}) == [code]

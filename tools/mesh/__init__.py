@@ -1,0 +1,1 @@
+"""Compare requests through the routing mesh with recordings of Docker's own swarm."""
