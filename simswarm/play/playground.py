@@ -84,7 +84,11 @@ def load_start_scenario(
         end = runner.end
     require_end_within_limit(end, MAX_START_TIME, "set an earlier `until`")
     # Expectations describe the original run; they would fail the replay of a changed session.
-    return scenario.model_copy(update={"until": end, "expect": (), "sweep": None})
+    changes: dict[str, object] = {"until": end, "expect": (), "sweep": None}
+    if scenario.x_inferred_events is None:
+        # A replay must not infer calls or proxies from commands that the session hasn't seen yet.
+        changes["x_inferred_events"] = len(scenario.events)
+    return scenario.model_copy(update=changes)
 
 
 class Playground:
@@ -229,8 +233,13 @@ def _drop_later_events(scenario: Scenario, end: Instant) -> Scenario:
         dropped = {event.id for event in scenario.events} - {event.id for event in kept} - {None}
         independent = [event for event in kept if _get_referenced_id(event) not in dropped]
         if len(independent) == len(kept):
-            return scenario.model_copy(update={"events": tuple(kept), "until": None})
+            break
         kept = independent
+    initial = scenario.events[: scenario.x_inferred_events]
+    inferred = sum(event in initial for event in kept)
+    return scenario.model_copy(
+        update={"events": tuple(kept), "until": None, "x_inferred_events": inferred}
+    )
 
 
 def _get_start_time(event: Event) -> Instant:

@@ -21,7 +21,6 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
-from simswarm.scenario.polling import SOCKET_HINT
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -170,11 +169,7 @@ class TrafficRunner:
             )
 
     def warnings(self) -> Iterator[str]:
-        """Yield the warnings about proxies that can't reach Docker, and unmeasured requests."""
-        for service in self._inferred.services:
-            poller = self._inferred.find_poller(service.name)
-            if poller is not None and (warning := poller.describe_missing_socket()):
-                yield f"{warning}; {SOCKET_HINT}"
+        """Yield the warnings about unmeasured requests."""
         for state in self.flows:
             for reason, count in self._view.requests.log(state.name).misses_by_reason.items():
                 yield f"{plural(count, 'request')} of '{state.name}' went unmeasured: {reason}"

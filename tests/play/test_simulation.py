@@ -109,6 +109,25 @@ def test_a_saved_session_replays_after_a_rewind_and_failed_commands(tmp_path):
     assert (run.digest, run.result["verdict"]) == (transcript.digest, "pass")
 
 
+@pytest.mark.parametrize(
+    "commands",
+    [
+        "docker service create --name db -p 80:5432 postgres:16\n"
+        "sim event '{disk: {target: all, full: true}}'\n",
+        "docker network create -d overlay net\n"
+        "docker service create --name db --network net --replicas 0 mysql\n"
+        "docker service create --name blog --network net -e DB_HOST=db -p 80:80 wordpress\n",
+    ],
+)
+def test_a_replay_or_rewind_infers_nothing_that_the_session_did_not(commands):
+    script = f"docker swarm init\n{commands}curl localhost\n"
+    transcript = run_script(script)
+    transcript.assert_replays()
+    rewound = run_script(f"{script}sleep 1\nsim rewind 1s\n")
+    assert rewound.digest == transcript.digest
+    rewound.assert_replays()
+
+
 def test_a_saved_session_continues_from_its_end_and_can_be_rewound():
     first = run_script(WEB + "sleep 20\nsim crash node2\nsleep 5\nsim status\nsim save a.yaml\n")
     assert run_script("sim status\n", file="a.yaml").last.output == first.output("sim status")

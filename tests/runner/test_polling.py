@@ -185,6 +185,12 @@ def test_traefik_needs_a_socket_or_an_endpoint(
     assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == (failures, codes)
 
 
+def test_a_run_warns_about_a_mistake_that_it_tolerates() -> None:
+    proxy = flags(f"{SWARM}.endpoint=tcp://sokc:2375") | {"volumes": []}
+    result = play(load(build(proxy, app(NAMED), applications={}))).result
+    assert any("endpoint names 'sokc'" in warning for warning in result["warnings"])
+
+
 def test_a_run_warns_about_a_missing_socket() -> None:
     result = play(load(build({"volumes": []}, app(NAMED), applications={}))).result
     assert any("'traefik' can't reach Docker" in warning for warning in result["warnings"])

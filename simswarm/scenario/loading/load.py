@@ -52,7 +52,7 @@ from simswarm.scenario.loading.references import find_reference_errors, find_unk
 from simswarm.scenario.loading.stack_files import Source, find_stack_variable_uses, read_stack
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import find_unsupported_features
-from simswarm.scenario.loading.traefik import lint_traefik
+from simswarm.scenario.loading.traefik import lint_traefik, list_routing_warnings
 from simswarm.scenario.loading.variables import (
     exclude_unused_variables,
     find_used_variables,
@@ -85,6 +85,7 @@ _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
 _KNOWN_EXTENSIONS = (
     "x-assumed",
     "x-trace",
+    "x-inferred-events",
     "x-live",
     "x-mutant",
     "x-services",
@@ -392,6 +393,9 @@ class _Loader:
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
             scenario = apply_assumed_settings(scenario, find_missing_settings(scenario))
+        if is_valid and (routing := list_routing_warnings(reading.stacks, scenario)):
+            warnings = (*scenario.origin.warnings, *routing)
+            scenario = scenario.with_origin(replace(scenario.origin, warnings=warnings))
         return reading._replace(scenario=scenario), self._problems
 
     def _finalize_scenario(

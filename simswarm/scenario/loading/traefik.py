@@ -67,6 +67,19 @@ def lint_traefik(stacks: Sequence[LoadedStack], scenario: Scenario | None) -> It
                 break
 
 
+def list_routing_warnings(stacks: Sequence[LoadedStack], scenario: Scenario) -> list[str]:
+    """Return the warnings to show with the result of a run that sends requests through Traefik.
+
+    The run tolerates some of these mistakes, so its verdict alone would be too optimistic.
+    """
+    if not scenario.traffic:
+        return []
+    if all(proxies.detect_proxy_program(service) != "traefik" for service in Services(scenario)):
+        return []
+    problems = lint_traefik(stacks, scenario)
+    return list(dict.fromkeys(f"{problem.message}; {problem.hint}" for problem in problems))
+
+
 def _list_findings(
     services: Services, scenario: Scenario | None, files: Sequence[Config]
 ) -> Iterator[_Finding]:
