@@ -118,7 +118,8 @@ def test_a_shared_env_file_does_not_make_every_service_a_client(
     stack = {"services": services, "networks": {"front": {}}}
     scenario = load({}, stack=stack, traffic=[{"to": "proxy", "rate": "1/s"}])
     applications = infer_applications(scenario).applications
-    assert {name: {call.to for call in found.calls} for name, found in applications.items()} == {
+    callers = {name: found.calls for name, found in applications.items() if found.calls}
+    assert {name: {call.to for call in calls} for name, calls in callers.items()} == {
         "proxy": callees,
         "web": {"db", "cache"},
         "replica": {"cache"},

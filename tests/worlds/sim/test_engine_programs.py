@@ -35,6 +35,7 @@ class FakeProgram:
         self.env = env
         self.finds, self.after = finds, after
         self.health_depends_on_others = depends
+        self.health_depends_on_load = False
         self.open_requests = 0
         self.others = "answer"
         self.probes = []
@@ -52,6 +53,9 @@ class FakeProgram:
             self.env.call_in(timeout, on_result, False)
         else:
             on_result(self.others == "answer")
+
+    def close_idle_connections(self):
+        """Do nothing: this program has no connections."""
 
     def end(self):
         self.has_ended = True
