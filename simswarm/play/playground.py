@@ -85,9 +85,9 @@ def load_start_scenario(
     require_end_within_limit(end, MAX_START_TIME, "set an earlier `until`")
     # Expectations describe the original run; they would fail the replay of a changed session.
     changes: dict[str, object] = {"until": end, "expect": (), "sweep": None}
-    if scenario.x_inferred_events is None:
+    if scenario.x_inference_limit is None:
         # A replay must not infer calls or proxies from commands that the session hasn't seen yet.
-        changes["x_inferred_events"] = len(scenario.events)
+        changes["x_inference_limit"] = len(scenario.events)
     return scenario.model_copy(update=changes)
 
 
@@ -235,10 +235,10 @@ def _drop_later_events(scenario: Scenario, end: Instant) -> Scenario:
         if len(independent) == len(kept):
             break
         kept = independent
-    initial = scenario.events[: scenario.x_inferred_events]
+    initial = scenario.events[: scenario.x_inference_limit]
     inferred = sum(event in initial for event in kept)
     return scenario.model_copy(
-        update={"events": tuple(kept), "until": None, "x_inferred_events": inferred}
+        update={"events": tuple(kept), "until": None, "x_inference_limit": inferred}
     )
 
 

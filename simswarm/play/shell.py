@@ -10,6 +10,7 @@ import errno
 import os
 import re
 import shlex
+import weakref
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -125,6 +126,7 @@ class Shell:
     def __init__(self, files: MemoryFiles, commands: Mapping[str, ShellCommand]) -> None:
         """Create a shell on `files`, in which `commands` add to or replace the built-in ones."""
         self._files = files
+        self._commands: dict[str, ShellCommand] = {}
         self._bash = self._create_interpreter(HOME, {"HOME": HOME}, _NO_TIMEOUT_SECONDS)
         for name in _UNINTERRUPTIBLE_FILTERS:
             self.set_command(name, partial(self._run_filter, name))
@@ -133,7 +135,14 @@ class Shell:
 
     def set_command(self, name: str, command: ShellCommand) -> None:
         """Add or replace a custom command. No script may be running."""
-        self._bash.add_command(name, partial(_call_command, command))
+        # The garbage collector can't see references that bashkit holds. A strong reference to the
+        # command would form a cycle that leaks the interpreter and its file descriptors.
+        self._commands[name] = command
+        self._bash.add_command(name, partial(_call_command, weakref.ref(self), name))
+
+    def get_command(self, name: str) -> ShellCommand:
+        """Return a custom command."""
+        return self._commands[name]
 
     def _create_interpreter(
         self, directory: str, environment: Mapping[str, str], timeout_seconds: int
@@ -218,7 +227,12 @@ class Shell:
         return self._bash.shell_state().cwd
 
 
-async def _call_command(command: ShellCommand, context: CommandContext) -> int:
+async def _call_command(
+    shell_reference: weakref.ref[Shell], name: str, context: CommandContext
+) -> int:
+    shell = shell_reference()
+    assert shell is not None, "only a live shell runs scripts"
+
     async def read_input() -> bytes:
         return b"".join([chunk async for chunk in context.stdin])
 
@@ -228,7 +242,7 @@ async def _call_command(command: ShellCommand, context: CommandContext) -> int:
     async def write_error(data: bytes) -> None:
         await context.stderr.write(data)
 
-    return await command(
+    return await shell.get_command(name)(
         ShellCall(
             arguments=context.argv,
             environment=context.env,

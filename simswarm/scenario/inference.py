@@ -93,8 +93,8 @@ class _CallEvidence(NamedTuple):
 
 def infer_applications(scenario: Scenario) -> InferenceResult:
     """Return a scenario's applications and flows, with the inferred settings filled in."""
-    if scenario.x_inferred_events is not None:
-        known_events = scenario.events[: scenario.x_inferred_events]
+    if scenario.x_inference_limit is not None:
+        known_events = scenario.events[: scenario.x_inference_limit]
         scenario = scenario.model_copy(update={"events": known_events})
     return _ApplicationInferrer(scenario).run()
 

@@ -93,7 +93,7 @@ def test_a_changed_recording_gets_a_warning(play):
 def test_at_a_keyboard_the_clock_runs_and_ctrl_c_stops_only_the_command(tmp_path):
     command = ["-m", "simswarm", "play", "--terminal"]
     with pexpect.spawn(
-        sys.executable, command, cwd=tmp_path, encoding="utf-8", timeout=60
+        sys.executable, command, cwd=tmp_path, encoding="utf-8", timeout=60, use_poll=True
     ) as child:
         child.expect_exact("node1$ ")
         child.sendline("watch -n 0.2 sim status")

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import io
+import os
 
 import pytest
 
@@ -100,6 +102,17 @@ def test_exit_in_a_function_ends_the_command_but_stays_on_the_node():
 def test_a_long_session_has_no_limit_on_its_number_of_commands():
     transcript = run_script("true\n" * 1100 + "echo still here")
     assert transcript.last.output == "still here\n"
+
+
+def test_discarded_prompts_release_their_file_descriptors():
+    def count_descriptors_after(sessions: int) -> int:
+        for _ in range(sessions):
+            run_script("hostname\necho 1 | jq .\n")
+        gc.collect()
+        return len(os.listdir("/dev/fd"))
+
+    before = count_descriptors_after(1)
+    assert count_descriptors_after(10) < before + 10
 
 
 def test_a_node_is_reachable_by_its_address():

@@ -17,11 +17,11 @@ from simswarm.testing import DockerSwarm, SimulationControlError
 
 PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "test-your-tool.md"
 MUST_FAIL = """
-from simswarm.serve.request import ApiRequest
+from simswarm.serve.node_control import NodeControl
 from simswarm.swarm.raft.raft import Raft
 
 def test_bug(docker_swarm, client, monkeypatch):
-    monkeypatch.setattr(ApiRequest, "require_manager", lambda self: 1 / 0)
+    monkeypatch.setattr(NodeControl, "require_manager", lambda self: 1 / 0)
     with pytest.raises(docker.errors.APIError):
         client.nodes.list()
 

@@ -47,7 +47,7 @@ class DataKeptChecker(AlwaysChecker):
         """The writers' tasks that didn't run at some time in the window."""
         self._replaced = 0
         self._image_change = ""
-        """The assumption that a pass makes about the first replacement task that has another image."""
+        """The assumption that a pass makes about the first replacement with another image."""
         self.losses: list[str] = []
         """A description of each start without data, and of each lost disk."""
         self._conflicts: dict[tuple[str, str], str] = {}

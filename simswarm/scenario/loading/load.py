@@ -85,7 +85,7 @@ _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
 _KNOWN_EXTENSIONS = (
     "x-assumed",
     "x-trace",
-    "x-inferred-events",
+    "x-inference-limit",
     "x-live",
     "x-mutant",
     "x-services",

@@ -169,7 +169,7 @@ class Scenario(SourceLocatedModel):
     """The `cluster` and `images` settings that simswarm assumed; written by simswarm."""
     x_trace: Annotated[Literal["normal", "full"], Field(alias="x-trace")] = "normal"
     """The level of detail of the trace."""
-    x_inferred_events: Annotated[Integer | None, Field(alias="x-inferred-events", ge=0)] = None
+    x_inference_limit: Annotated[Integer | None, Field(alias="x-inference-limit", ge=0)] = None
     """The number of leading events from which `applications` are inferred; default: all events.
     A recorded session sets it, because the session couldn't foresee its later events."""
     x_live: Annotated[Live, Field(alias="x-live")] = Live()
