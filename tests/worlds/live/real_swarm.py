@@ -24,6 +24,7 @@ import docker
 import requests
 
 import simswarm
+from simswarm.docker.addresses import FIRST_ADDRESS
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.runner.client import Clients
 from simswarm.swarm.base.errors import SimswarmError
@@ -335,7 +336,9 @@ def plain(text: str) -> str:
     if text.startswith("Deleted Networks:"):  # in any order, and with one of the machine
         text = "\n".join(sorted({*text.split("\n")[1:]} - {"docker_gwbridge"}))
     text = re.sub(r"(?s)-----BEGIN CERTIFICATE.*?END CERTIFICATE-----", "CERTIFICATE", text)
-    text = re.sub(r"\b10\.\d\.\d+\.(\d+)", r"10.0.N.\1", text.replace("127.0.0.1", "m1"))
+    # The only node has the loopback address in the real swarm, and the first simulated address.
+    text = text.replace("127.0.0.1", "m1").replace(str(FIRST_ADDRESS), "m1")
+    text = re.sub(r"\b10\.\d\.\d+\.(\d+)", r"10.0.N.\1", text)
     text = re.sub(r'("NanoCPUs": |"MemoryBytes": |CPUs:\s+|Memory:\s+)[\w.]+', r"\1N", text)
     text = re.sub(r'("Index": )\d+', r"\1N", re.sub(r"\+dfsg\d", "", text))
     text = re.sub(r"SWMTKN-1-[\w-]+|SWMKEY-1-\S+|MFkw[\w+/=]+", "KEY", text)
