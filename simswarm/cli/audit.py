@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
 
     from simswarm.analysis.audit.audit_input import AuditInput
-    from simswarm.analysis.audit.checks import Severity
+    from simswarm.analysis.audit.checks.weakness import Severity
     from simswarm.analysis.audit.report import Report
 
 AUDITS = Path(".simswarm/audit")

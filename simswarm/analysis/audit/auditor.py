@@ -16,12 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
-from simswarm.analysis.audit.checks import (
-    INDEFINITE,
-    NO_ELIGIBLE_NODE,
-    compute_downtime,
-    format_seconds,
-)
+from simswarm.analysis.audit.checks.startup import NO_ELIGIBLE_NODE
+from simswarm.analysis.audit.checks.weakness import INDEFINITE, compute_downtime, format_seconds
 from simswarm.analysis.audit.experiments import (
     MAX_TESTED_ATTEMPTS,
     START_TIMES,

@@ -10,13 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import get_args
 
-from simswarm.analysis.audit.checks import (
-    SEVERITIES,
-    Observations,
-    Severity,
-    Weakness,
-    WeaknessDetector,
-)
+from simswarm.analysis.audit.checks.context import Context, Observations
+from simswarm.analysis.audit.checks.dispatch import find_weaknesses
+from simswarm.analysis.audit.checks.weakness import SEVERITIES, Severity, Weakness
 from simswarm.analysis.audit.experiments import Experiment, Setup
 from simswarm.analysis.audit.observation import Observation
 from simswarm.analysis.audit.profiles import Profile
@@ -66,7 +62,7 @@ def build_findings(setup: Setup, observations: Observations) -> list[Finding]:
     weaknesses = [
         (_compute_sort_key(weakness, setup.profiles.get(name or "")), name, weakness, experiment)
         for experiment in observations
-        for name, weakness in WeaknessDetector(setup, observations, experiment).find_weaknesses()
+        for name, weakness in find_weaknesses(Context(setup, observations, experiment))
     ]
     worst: dict[Key, Finding] = {}
     for order, name, weakness, experiment in sorted(

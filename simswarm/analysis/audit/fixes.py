@@ -100,6 +100,8 @@ class Proposal:
     tradeoff: tuple[str, ...] = ()
     """The known drawbacks of the change that the experiments cannot show."""
     pin: Pin | None = None
+    is_limitation: bool = False
+    """True if no safe change to the stack file removes the finding. `description` then says why."""
 
     @property
     def needs_capacity(self) -> bool:

@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from simswarm.analysis.audit.checks import INDEFINITE, Severity, format_seconds
+from simswarm.analysis.audit.checks.weakness import INDEFINITE, Severity, format_seconds
 from simswarm.analysis.audit.fixes import YOUR_COMMAND, Changes, Pin
 from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Fix, Report
 from simswarm.report.pipeline import Outcome, Status

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from simswarm.analysis.audit.checks import (
+from simswarm.analysis.audit.checks.context import Observations
+from simswarm.analysis.audit.checks.weakness import (
     INDEFINITE,
     SEVERITIES,
-    Observations,
     Severity,
     compute_downtime,
 )

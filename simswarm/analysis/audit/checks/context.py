@@ -1,0 +1,56 @@
+"""Defines the input of a check, and the assumptions that several checks have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from simswarm.analysis.audit.experiments import (
+    Experiment,
+    Setup,
+)
+from simswarm.analysis.audit.observation import Observation
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.base.words import plural
+
+Observations = Mapping[Experiment, Observation]
+
+
+@dataclass(frozen=True)
+class Context:
+    """The experiment that a check examines, with the results of all other experiments."""
+
+    setup: Setup
+    observations: Observations
+    experiment: Experiment
+
+    @property
+    def observation(self) -> Observation:
+        """The result of the examined experiment."""
+        return self.observations[self.experiment]
+
+    @property
+    def is_cluster_known(self) -> bool:
+        """True if the user has described the cluster."""
+        return self.setup.audit_input.is_cluster_known
+
+
+def list_node_assumptions(context: Context, profile: Profile) -> tuple[str, ...]:
+    """Return the assumptions that determine on which nodes a service can run."""
+    constraints = profile.spec.task.placement.constraints
+    if context.is_cluster_known or (profile.is_pinned_by_name and len(profile.nodes) == 1):
+        return ()
+    if not constraints:
+        return ("the swarm has several nodes",)
+    return (f"{' and '.join(constraints)} matches {plural(len(profile.nodes), 'node')}",)
+
+
+def list_start_assumptions(profile: Profile) -> tuple[str, ...]:
+    """Return the assumption about the start-up time of a service, unless that time is known."""
+    return () if profile.is_start_time_known else ("a server starts listening after 2 s",)
+
+
+def list_health_assumptions(profile: Profile) -> tuple[str, ...]:
+    """Return the assumption that the image has no health check, unless that is known."""
+    is_written = profile.has_health_check or profile.spec.task.container.health is not None
+    return () if is_written else ("the image has no health check (images.IMAGE.healthy)",)

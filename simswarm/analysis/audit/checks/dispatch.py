@@ -1,0 +1,77 @@
+"""Applies to the result of an experiment the checks that belong to its kind."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from simswarm.analysis.audit.checks.context import (
+    Context,
+)
+from simswarm.analysis.audit.checks.data import check_data_safety
+from simswarm.analysis.audit.checks.nodes import (
+    check_crash_impact,
+    check_maintenance,
+    report_no_leader,
+)
+from simswarm.analysis.audit.checks.releases import check_broken_release, check_good_release
+from simswarm.analysis.audit.checks.restarts import report_not_restarted
+from simswarm.analysis.audit.checks.startup import (
+    check_eligible_nodes,
+    check_slow_start,
+    check_startup,
+)
+from simswarm.analysis.audit.checks.weakness import (
+    Weakness,
+)
+from simswarm.analysis.audit.experiments import (
+    Baseline,
+    Crash,
+    Patch,
+    Release,
+    TaskExit,
+)
+from simswarm.analysis.audit.observation import Effect
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.base.words import plural
+
+
+def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
+    """Yield a (service name, weakness) pair for each weakness that the experiment revealed.
+
+    The service name is None if the weakness affects the whole swarm.
+    """
+    experiment, observation = context.experiment, context.observation
+    if not observation.has_begun and experiment != Baseline():
+        return
+    if isinstance(experiment, Crash) and observation.is_conclusive and not observation.leader:
+        yield None, report_no_leader(context, experiment)
+    for name, effect in observation.services.items():
+        profile = context.setup.profiles[name]
+        yield from ((name, weakness) for weakness in check_data_safety(context, profile, effect))
+        if (
+            observation.is_conclusive
+            and (weakness := _check_availability(context, profile, effect)) is not None
+        ):
+            yield name, weakness
+
+
+def _check_availability(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
+    match context.experiment:
+        case Baseline() if profile.is_global_without_nodes:
+            return check_eligible_nodes(context, profile)
+        case Baseline() if not context.observation.has_begun and effect.shortage:
+            return check_startup(context, profile, effect)
+        case Crash() as crash:
+            return check_crash_impact(context, crash, profile, effect)
+        case Patch():
+            return check_maintenance(context, profile, effect)
+        case TaskExit(code=code, times=times) if effect.shortage:
+            event = f"has failed {plural(times, 'time')}" if code else "exits with 0"
+            return report_not_restarted(context, profile, effect, event)
+        case Release(kind="broken") if not context.observation.incomplete_reason:
+            return check_broken_release(context, profile, effect)
+        case Release(kind="slow", listen=int(listen)) if effect.shortage:
+            return check_slow_start(context, profile, listen)
+        case Release(kind="good", listen=None) if not context.observation.incomplete_reason:
+            return check_good_release(context, profile, effect)
+    return None

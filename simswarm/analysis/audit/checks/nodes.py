@@ -1,0 +1,182 @@
+"""Checks the effects of node failures and of rolling maintenance."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.checks.context import (
+    Context,
+    list_node_assumptions,
+    list_start_assumptions,
+)
+from simswarm.analysis.audit.checks.restarts import may_not_restart, report_not_restarted
+from simswarm.analysis.audit.checks.weakness import (
+    CONSTRAINTS_KEY,
+    INDEFINITE,
+    REPLICAS_KEY,
+    Weakness,
+    compute_downtime,
+    format_seconds,
+)
+from simswarm.analysis.audit.experiments import (
+    REBOOT,
+    Crash,
+)
+from simswarm.analysis.audit.observation import FAULT, Effect
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.scenario.model.audit import Check
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
+
+_SINGLE_NODE_CAUSE = (
+    "only one node is eligible to run the service, so that node is a single point of failure"
+)
+
+
+_SINGLE_REPLICA_CAUSE = (
+    "the service's only replica is a single point of failure until Swarm has replaced it"
+)
+
+
+def report_no_leader(context: Context, crash: Crash) -> Weakness:
+    """Report that a crash has left the managers without a quorum."""
+    managers = context.setup.audit_input.scenario.cluster.manager_names
+    lost = sum(node in managers for node in crash.nodes)
+    return Weakness(
+        "managers",
+        f"the swarm cannot accept commands or replace tasks while {crash.description} is down",
+        f"without {lost} of {plural(len(managers), 'manager')}, the Raft quorum is lost",
+        expectation={"name": "there is a quorum", "at_end": "raft.members_reachable > 0"},
+    )
+
+
+def check_crash_impact(
+    context: Context, crash: Crash, profile: Profile, effect: Effect
+) -> Weakness | None:
+    """Return the weakness of a service that a node failure has revealed, if any."""
+    name = profile.name
+    if profile.quorum and effect.down:
+        return _check_quorum(context, crash, profile, effect)
+    if set(profile.nodes) <= set(crash.nodes):
+        return _report_single_failure_domain(context, crash, profile) if effect.is_down else None
+    if not context.observation.leader or (effect.pending and not context.is_cluster_known):
+        return None
+    if effect.pending:
+        message = f"{name} can't replace its tasks while {crash.description} is down"
+        converged = {"converged": {"service": name, "after": FAULT}}
+        keys = "deploy", "resources"
+        return Weakness("no-room", message, effect.pending, keys, expectation=converged)
+    if effect.shortage and may_not_restart(profile):
+        return report_not_restarted(context, profile, effect, "is lost in a node failure")
+    return (
+        _report_failover_downtime(context, crash, profile, compute_downtime(effect))
+        if effect.down
+        else None
+    )
+
+
+def _report_single_failure_domain(context: Context, crash: Crash, profile: Profile) -> Weakness:
+    down, assumptions = f"{profile.name} is down until", list_node_assumptions(context, profile)
+    if len(profile.nodes) == 1:
+        message = f"{down} its failed node returns"
+        return Weakness(
+            "single-node", message, _SINGLE_NODE_CAUSE, CONSTRAINTS_KEY, assumptions=assumptions
+        )
+    cause = f"the service can only run in {crash.domain}, which is a single point of failure"
+    return Weakness("single-zone", f"{down} {crash.domain} returns", cause, CONSTRAINTS_KEY)
+
+
+def _report_failover_downtime(
+    context: Context, crash: Crash, profile: Profile, seconds: float
+) -> Weakness:
+    name, check = profile.name, _classify_replica_loss(crash, profile)
+    message = f"{name} is down for {format_seconds(seconds)} when {crash.description} fails"
+    cause = "Swarm may place all tasks of the service there, creating a single point of failure"
+    if check == "single-replica":
+        usual = _compute_downtime_without_election(context, name)
+        downtime = f"{format_seconds(seconds)} after a node failure"
+        if 0 < usual < seconds - UPDATE_MONITOR / SECOND:
+            downtime = (
+                f"{format_seconds(usual)} after a node failure "
+                f"({format_seconds(seconds)} if that node is the leader)"
+            )
+        message, cause = f"{name} is down for {downtime}", _SINGLE_REPLICA_CAUSE
+    elif check == "patching":
+        cause = "maintenance leaves all replicas on that node, and Swarm does not rebalance them"
+    return Weakness(check, message, cause, REPLICAS_KEY, seconds, list_start_assumptions(profile))
+
+
+def _compute_downtime_without_election(context: Context, name: str) -> float:
+    leader = context.setup.baseline and context.setup.baseline.leader
+    times = (
+        observation.services[name].down
+        for crash, observation in context.observations.items()
+        if isinstance(crash, Crash)
+        and not observation.incomplete_reason
+        and leader not in crash.nodes
+    )
+    return max(times, default=0)
+
+
+def _check_quorum(
+    context: Context, crash: Crash, profile: Profile, effect: Effect
+) -> Weakness | None:
+    members = [context.setup.profiles[name] for name in profile.quorum]
+    affected = [member for member in members if set(member.nodes) & set(crash.nodes)]
+    constraints = {member.spec.task.placement.constraints for member in affected}
+    if len(constraints) == len(affected) > 1 and not context.is_cluster_known:
+        return None  # They share a node only because of the assumed node labels.
+    seconds = compute_downtime(effect)
+    length = "while" if seconds == INDEFINITE else f"for {format_seconds(seconds)} when"
+    message = f"{_describe_lost_quorum(profile)} {length} {crash.description} is down"
+    cause = "Swarm may place too many quorum members in the same place"
+    if crash.is_after_patch:
+        cause += " after rolling maintenance"
+    return Weakness(
+        "quorum", message, cause, CONSTRAINTS_KEY, seconds, list_node_assumptions(context, profile)
+    )
+
+
+def check_maintenance(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
+    """Return the weakness of a service that rolling maintenance has revealed, if any."""
+    if context.observation.incomplete_reason and effect.shortage and may_not_restart(profile):
+        return report_not_restarted(context, profile, effect, "is moved during maintenance")
+    if effect.is_down or not effect.down:
+        return None
+    state = _describe_lost_quorum(profile) if profile.quorum else f"{profile.name} is down"
+    message = f"{state} for {format_seconds(effect.down)} during rolling maintenance"
+    if len(profile.nodes) == 1 or effect.down * SECOND >= REBOOT + effect.start_time:
+        cause = (
+            _SINGLE_NODE_CAUSE
+            if len(profile.nodes) == 1
+            else "no other node can run the service's task"
+        )
+        off = (f"maintenance takes a node offline for {format_seconds(REBOOT / SECOND)}",)
+        return Weakness(
+            "patching", message, cause, CONSTRAINTS_KEY, effect.down, off, needs_node=True
+        )
+    if profile.route is None:
+        return None
+    cause = (
+        _SINGLE_REPLICA_CAUSE
+        if profile.tasks == 1
+        else "a drain doesn't wait for the replacement tasks to start"
+    )
+    return Weakness(
+        "patching", message, cause, REPLICAS_KEY, effect.down, list_start_assumptions(profile)
+    )
+
+
+def _classify_replica_loss(crash: Crash, profile: Profile) -> Check:
+    """Return the audit check to report when a node crash takes down all tasks of a service.
+
+    This applies only to services that could run on other nodes.
+    """
+    if profile.tasks == 1:
+        return "single-replica"
+    if crash.is_after_patch:
+        return "patching"
+    return "single-zone" if crash.domain else "single-node"
+
+
+def _describe_lost_quorum(profile: Profile) -> str:
+    return f"{', '.join(profile.quorum)} {'have' if profile.quorum[1:] else 'has'} no quorum"

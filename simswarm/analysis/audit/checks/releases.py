@@ -1,0 +1,112 @@
+"""Checks the effects of good and broken releases."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.checks.context import (
+    Context,
+    list_health_assumptions,
+    list_start_assumptions,
+)
+from simswarm.analysis.audit.checks.weakness import (
+    INDEFINITE,
+    UPDATE_KEY,
+    Weakness,
+    compute_downtime,
+    format_seconds,
+)
+from simswarm.analysis.audit.experiments import (
+    BROKEN_RELEASE_LIFETIME,
+    START_TIMES,
+    Release,
+)
+from simswarm.analysis.audit.observation import FAULT, Effect
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
+from simswarm.swarm.model.specs import UpdateConfig
+
+
+def check_broken_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
+    """Return a weakness if a broken release causes downtime or failed requests."""
+    seconds = compute_downtime(effect)
+    if not seconds or (seconds != INDEFINITE and profile.route is None):
+        return None
+    is_full_outage = effect.is_down or (not effect.is_failing and effect.down >= effect.failing)
+    impact = "takes it down" if is_full_outage else "fails requests"
+    length = (
+        "until an operator intervenes"
+        if seconds == INDEFINITE
+        else f"for {format_seconds(seconds)}"
+    )
+    message = f"a broken release of {profile.name} {impact} {length}"
+    broken = (
+        "the new version never accepts connections, and exits after "
+        f"{format_seconds(BROKEN_RELEASE_LIFETIME / SECOND)}"
+    )
+    cause, assumptions = (
+        _explain_broken_release(profile, effect),
+        (broken, *list_health_assumptions(profile)),
+    )
+    return Weakness("broken-release", message, cause, UPDATE_KEY, seconds, assumptions)
+
+
+def check_good_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
+    """Return a weakness if a good release gets stuck or causes failed requests."""
+    name, seconds = profile.name, compute_downtime(effect)
+    is_sure = context.is_cluster_known or not profile.is_replicated or len(profile.nodes) == 1
+    if effect.update == "updating" and effect.pending and is_sure:
+        cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
+        completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
+        message = f"a deploy of {name} never completes"
+        return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
+    if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
+        return None
+    message = f"every deploy of {name} fails requests for {format_seconds(seconds)}"
+    start = (
+        assumption + _describe_other_start_times(context, name)
+        for assumption in list_start_assumptions(profile)
+    )
+    cause, assumptions = (
+        _explain_failed_requests(profile, effect),
+        (*start, *list_health_assumptions(profile)),
+    )
+    return Weakness("deploy-loses-requests", message, cause, UPDATE_KEY, seconds, assumptions)
+
+
+def _describe_other_start_times(context: Context, name: str) -> str:
+    varied = [context.observations.get(Release(name, "good", time)) for time in START_TIMES]
+    holds = [
+        compute_downtime(observation.services[name]) > 0
+        for observation in varied
+        if observation and not observation.incomplete_reason
+    ]
+    if len(holds) < len(START_TIMES):
+        return ""
+    if all(holds):
+        return " (the finding also occurs with 1 s and with 60 s)"
+    return f" (no request to {name} fails with {'60 s' if holds[0] else '1 s'})"
+
+
+def _explain_broken_release(profile: Profile, effect: Effect) -> str:
+    monitor = (profile.spec.update or UpdateConfig()).monitor or UPDATE_MONITOR
+    match effect.update:
+        case "completed" if not profile.has_health_check and monitor <= BROKEN_RELEASE_LIFETIME:
+            period = format_seconds(monitor / SECOND)
+            return f'the update monitors each new task for only {period}, and then "completes"'
+        case "completed":
+            return 'the update continues although its tasks fail, and "completes"'
+        case "paused":
+            return "the update pauses, and leaves the broken tasks in place"
+        case "rollback_completed":
+            return "the update is rolled back, but only after good tasks were stopped"
+    return f"the update ends in state {effect.update}"
+
+
+def _explain_failed_requests(profile: Profile, effect: Effect) -> str:
+    if effect.down and (profile.tasks == 1 or profile.has_health_check):
+        return "the old task stops before the new one listens"
+    if not profile.has_health_check:
+        return "without a health check, a new task counts as ready before it listens"
+    if profile.is_polled:
+        return "the proxy sends requests to a stopped task until it polls the managers again"
+    return "requests still reach tasks that have stopped"

@@ -1,0 +1,41 @@
+"""Checks whether the restart policy of a service replaces its tasks."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.checks.context import (
+    Context,
+)
+from simswarm.analysis.audit.checks.weakness import (
+    Weakness,
+)
+from simswarm.analysis.audit.experiments import (
+    TaskExit,
+)
+from simswarm.analysis.audit.observation import Effect
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.model.specs import RestartCondition
+
+
+def report_not_restarted(
+    context: Context, profile: Profile, effect: Effect, event: str
+) -> Weakness:
+    """Report that the restart policy does not replace a task after `event`."""
+    restart = profile.restart
+    setting = f"max_attempts: {restart.max_attempts}; rescheduling also counts as an attempt"
+    if restart.condition == RestartCondition.NONE or context.experiment == TaskExit(profile.name):
+        setting = f"condition: {restart.condition.name.lower().replace('_', '-')}"
+    count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}
+    return Weakness(
+        "never-restarted",
+        f"a task of {profile.name} that {event} is never replaced",
+        f"the service's restart policy has {setting}",
+        ("deploy", "restart_policy"),
+        assumptions=() if profile.route else ("the service is long-running (audit.one_shot)",),
+        expectation={"running": count},
+    )
+
+
+def may_not_restart(profile: Profile) -> bool:
+    """Return True if the restart policy can leave a failed task without a replacement."""
+    restart = profile.restart
+    return restart.condition == RestartCondition.NONE or restart.max_attempts > 0

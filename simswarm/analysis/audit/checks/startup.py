@@ -1,0 +1,64 @@
+"""Checks whether the tasks of a service can be scheduled and become healthy."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.checks.context import (
+    Context,
+)
+from simswarm.analysis.audit.checks.weakness import (
+    CONSTRAINTS_KEY,
+    Weakness,
+    format_seconds,
+)
+from simswarm.analysis.audit.observation import FAULT, Effect
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.worlds.sim.machine.health import predict_first_health_result
+
+NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
+
+
+def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
+    """Return a weakness for a global service that has no eligible node in a known cluster."""
+    if not context.is_cluster_known:
+        return None
+    return Weakness(
+        "never-starts",
+        f"{profile.name} cannot run on any node of this cluster",
+        NO_ELIGIBLE_NODE,
+        CONSTRAINTS_KEY,
+        expectation={"at_end": f"services['{profile.name}'].running > 0"},
+    )
+
+
+def check_startup(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
+    """Return the reason why a service never has all its tasks running, as a weakness."""
+    name = profile.name
+    if not effect.pending:
+        too_slow = check_slow_start(context, profile, context.setup.get_start_up_time(name))
+        return too_slow or Weakness(
+            "never-starts", f"{name} never has all replicas running", effect.shortage
+        )
+    if not context.is_cluster_known:
+        return None
+    message = f"{name} can't run all its tasks on this cluster"
+    if profile.nodes:
+        return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
+    return Weakness("never-starts", message, effect.pending, CONSTRAINTS_KEY)
+
+
+def check_slow_start(context: Context, profile: Profile, listen: Duration) -> Weakness | None:
+    """Return a weakness if the health check fails a task that listens only after `listen`."""
+    limit, _ = predict_first_health_result(profile.spec.task.container.health, None)
+    if not profile.has_health_check or listen <= limit:
+        return None
+    assumption = f"start-up can take {format_seconds(listen / SECOND)}"
+    return Weakness(
+        "slow-start",
+        f"a task of {profile.name} never becomes healthy if it takes over "
+        f"{format_seconds(limit / SECOND)} to start",
+        "the health check runs out of retries, and Swarm stops each new task as unhealthy",
+        ("healthcheck",),
+        assumptions=(assumption,) if context.observation.has_begun else (),
+        expectation={"converged": {"service": profile.name, "after": FAULT}},
+    )
