@@ -68,6 +68,7 @@ SIDEBAR = {
         "docs/reference/scenario-format",
         "docs/reference/conditions",
         "docs/reference/images",
+        "docs/reference/audit-checks",
         "docs/reference/results",
         "docs/trace-format",
         "docs/reference/api",

@@ -1,7 +1,7 @@
 """Observes the nodes of a run and dispatches their events to all invariants.
 
     World ──on_boot, on_step──> Monitor ──> RaftSafety, DurableBeforeAcknowledged, RaftRules
-      └── stores ──taps──> CommittedStream ──> CommittedHistory ──> invariants of tasks, nodes, …
+      └── stores ──> CommitTracker ──> CommittedHistory ──> invariants of tasks, nodes, …
 
 Invariants:
     I1. The monitor never changes anything: a run has the same digest with and without it.
@@ -21,7 +21,7 @@ from simswarm.check.raft.safety import RaftSafety, TrackedLog, decode_record_hea
 from simswarm.check.swarm import nodes, orchestration, placement, replacement, replicas, updates
 from simswarm.check.swarm.addresses import AddressesAreReleased, AddressesAreUnique
 from simswarm.check.swarm.balance import TasksAreSpreadEvenly
-from simswarm.check.swarm.committed import CommittedStream
+from simswarm.check.swarm.commit_tracker import CommitTracker
 from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.check.swarm.deadlines import LeaderStallDetector
 from simswarm.check.swarm.jobs import JobsStayWithinLimits
@@ -72,12 +72,6 @@ class Monitor:
     outcome: tuple[Invariant, ...] = ()
     """The outcome checks, if the scenario enables them."""
 
-    _swarm = ""
-    """The cluster id of the swarm that `stream` tracks."""
-
-    on_new_swarm: Callable[[], None] | None = None
-    """Called when `stream` switches to a new swarm, after all managers have left the old swarm."""
-
     def __init__(self, clock: Callable[[], Instant], announce: Announce) -> None:
         """Create all invariants.
 
@@ -86,7 +80,9 @@ class Monitor:
             announce: Called for every recorded violation.
         """
         self._clock = clock
-        self.stream = CommittedStream()
+        self.commits = CommitTracker()
+        self.commits.on_second_swarm = self._stop_for_second_swarm
+        self.stream = self.commits.stream
         self.raft = RaftSafety(clock)
         self.durability = DurableBeforeAcknowledged(clock)
         self.rules = RaftRules(self.raft, self.durability)
@@ -100,8 +96,6 @@ class Monitor:
         """The most recently elected manager, as long as it is running and is still the leader."""
         self._first_raft_ids: dict[str, RaftID] = {}
         """The first Raft id of each node that was ever a manager."""
-        self._managers: dict[str, object] = {}
-        """The last known manager object of each node; a node creates one when it is promoted."""
         self.stalls = LeaderStallDetector(clock)
         history = self._history = CommittedHistory(clock, self.raft.count_elections, self.stalls)
         self._deadlines = history.deadlines
@@ -209,15 +203,10 @@ class Monitor:
 
     def _start_tracking_manager(self, host: Host, effects: list[Effect]) -> None:
         """Start tracking a node's manager, if one has just started."""
-        node = host.node
-        if not isinstance(node, Node):
+        node, manager = host.node, self.commits.attach(host)
+        if manager is None or self._is_stopped or self.durability.stopped:
             return
-        manager = self._managers[host.name] = node.manager
-        if manager is None or not self._is_in_tracked_raft_group(host):
-            return
-        self.stream.attach(host.name, manager.store)
-        if self._is_stopped or self.durability.stopped:
-            return
+        assert isinstance(node, Node)
         replica = manager.replica
         raft = replica.consensus.raw.raft
         name, wal = self.get_member_name(host.name, raft.id), replica.consensus.wal
@@ -235,25 +224,13 @@ class Monitor:
         except Exception as error:
             self._stop_consensus_invariants(error)
 
-    def _is_in_tracked_raft_group(self, host: Host) -> bool:
-        """Return True if the host's manager belongs to the Raft group that is being checked.
-
-        If the manager belongs to a second swarm, stop all invariants.
-        """
-        credentials = getattr(host.node, "credentials", None)
-        swarm = self._swarm if credentials is None else credentials.cluster_id
-        if self._swarm not in ("", swarm):
-            self._is_stopped = True
-            self._members.clear()
-            for invariant in self.invariants:
-                invariant.stopped = invariant.stopped or f"{host.name} has created a second swarm"
-                invariant.muted = True
-            if not self.stream.reset_for_new_swarm():
-                return False
-            if self.on_new_swarm is not None:
-                self.on_new_swarm()
-        self._swarm = swarm
-        return self.stream.is_tracking(host.name)
+    def _stop_for_second_swarm(self, host: str) -> None:
+        """Stop all invariants, because they describe only one swarm."""
+        self._is_stopped = True
+        self._members.clear()
+        for invariant in self.invariants:
+            invariant.stopped = invariant.stopped or f"{host} has created a second swarm"
+            invariant.muted = True
 
     def on_step(self, host: Host, step_input: Input, effects: list[Effect]) -> None:
         """Check the invariants after a node handles an input, before its effects are executed."""
@@ -284,11 +261,9 @@ class Monitor:
         self, host: Host, step_input: Input, effects: list[Effect], tag: int
     ) -> None:
         """Check a step of a node that has no tracked manager, such as a worker."""
-        node = host.node
-        manager = node.lifecycle.manager if isinstance(node, Node) else None
-        if manager is None and type(step_input) is Written:
+        if type(step_input) is Written and getattr(host.node, "manager", None) is None:
             self.trust.on_write_completed(host)
-        if manager is not self._managers.get(host.name):
+        if self.commits.has_manager_changed(host):
             # a manager that has just started has written and sent nothing before this step
             self._stop_tracking_manager(host.name)
             self._start_tracking_manager(host, effects)
@@ -368,16 +343,12 @@ class Monitor:
     def on_record(self, record: TraceRecord) -> None:
         """Forward a trace record, such as a container start or disk fault, to the checkers."""
         if record.kind == "node.manager":
-            if record.get("action") == "start":
-                was_tracked = self.stream.is_tracking(record.node)
-                self.stream.start_or_stop_tracking_manager(record.node, record.get("members", ()))
-                if self.stream.is_tracking(record.node) is not was_tracked:
-                    self._managers.pop(record.node, None)  # Re-attach it at its next step.
-                    self._stop_tracking_manager(record.node)
-            else:
-                self.stream.forget_manager(record.node)
+            was_tracked = self.stream.is_tracking(record.node)
+            self.commits.on_record(record)
+            if self.stream.is_tracking(record.node) is not was_tracked:
+                self._stop_tracking_manager(record.node)
         elif record.kind == FORCED_NEW_CLUSTER:
-            self._force_new_cluster(record.node, record.get("index", 0))
+            self._force_new_cluster(record)
         elif record.kind == "engine.container":
             call_handler(self.single_start, self.single_start.on_container_event, record)
         elif record.kind == "worker.unstored":
@@ -385,7 +356,7 @@ class Monitor:
         elif record.kind == "disk.fault":
             self.disks.on_disk_fault(record)
         elif record.kind == "node.failed":
-            self.stream.forget_manager(record.node)
+            self.commits.on_record(record)
             self.disks.on_state_load_refused(record)
         elif record.kind == "node.stopping":
             self.single_start.on_stopping(record.node)
@@ -396,11 +367,12 @@ class Monitor:
         elif record.kind == "node.left":
             self.disks.on_state_erased(record.node)
 
-    def _force_new_cluster(self, host: str, index: int) -> None:
+    def _force_new_cluster(self, record: TraceRecord) -> None:
         """Handle `--force-new-cluster`, which makes this manager the only Raft member.
 
         The other managers are ignored until they join the new group.
         """
+        host, index = record.node, record.get("index", 0)
         for other in tuple(self._members):
             if other != host:
                 self._stop_tracking_manager(other)
@@ -414,7 +386,7 @@ class Monitor:
             self.stalls.force_new_cluster(index)
             for invariant in invariants:
                 invariant.muted = True
-            self.stream.force_new_cluster(host, index)
+            self.commits.on_record(record)
         except Exception as error:
             self._stop_consensus_invariants(error)
         finally:
@@ -423,7 +395,7 @@ class Monitor:
 
     def on_crash(self, host: Host) -> None:
         """Stop tracking the manager of a node that has crashed."""
-        self._managers.pop(host.name, None)
+        self.commits.on_crash(host)
         self._stop_tracking_manager(host.name)
         self._stopped_members.pop(host.name, None)
 

@@ -6,8 +6,7 @@ import os
 import shlex
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -16,11 +15,13 @@ import typer
 from simswarm.cli.exits import (
     FAILED,
     INTERRUPTED,
+    LIVE,
     OK,
     UNDECIDED,
     InvalidUsage,
     handle_errors,
     interrupt_on_sigterm,
+    print_failure,
 )
 from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import show_run_progress, show_spinner
@@ -46,21 +47,25 @@ from simswarm.files.userfiles import (
     real_path,
     write_file,
 )
-from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
     from simswarm.analysis.audit.audit_input import AuditInput
-    from simswarm.analysis.audit.checks.weakness import Severity
-    from simswarm.analysis.audit.report import Report
+    from simswarm.analysis.audit.input_options import InputOptions
+    from simswarm.analysis.audit.report import Entry, Report
+    from simswarm.analysis.audit.stack_names import StackArgument
+    from simswarm.analysis.audit.summary import Threshold
+    from simswarm.cli.audit_fixes import OverrideFile
 
+_EXIT_CODES = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
 AUDITS = Path(".simswarm/audit")
-STACK = Annotated[
-    str | None,
+STACKS = Annotated[
+    list[str] | None,
     typer.Argument(
-        metavar="STACK|SCENARIO",
-        help="A stack file or a scenario. Comma-separated stack files (a.yml,b.yml) are merged.",
+        metavar="STACK...|SCENARIO",
+        help="Stack files, directories of them, or a scenario. Several stacks share one swarm; "
+        "NAME=FILE names a stack. Comma-separated files (a.yml,b.yml) are merged into one stack.",
     ),
 ]
 ON = Annotated[
@@ -77,6 +82,14 @@ FROM_SWARM = Annotated[
         help="Use the nodes of the running swarm and, if STACK is omitted, also its services.",
     ),
 ]
+NODES = Annotated[
+    int | None,
+    typer.Option(
+        "--nodes",
+        metavar="N",
+        help="Audit on this many nodes: one manager up to 2 nodes, otherwise three.",
+    ),
+]
 FAIL_ON = Annotated[
     Literal["data", "outage", "blip"],
     typer.Option(
@@ -84,8 +97,19 @@ FAIL_ON = Annotated[
         help="Exit with code 1 if a finding has at least this severity: blip, outage or data.",
     ),
 ]
+STRICT = Annotated[
+    bool,
+    typer.Option(
+        "--strict", help="Also fail on limitations, which no safe change to the stack file removes."
+    ),
+]
 FIX = Annotated[
-    Path | None, typer.Option(metavar="FILE", help="Write the fixes to this Compose override file.")
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="Write the fixes to this Compose override file. Several stacks get one each: "
+        "fixes.yml becomes fixes.STACK.yml.",
+    ),
 ]
 SAVE = Annotated[
     Path | None,
@@ -94,6 +118,13 @@ SAVE = Annotated[
 OUT = Annotated[
     Path,
     typer.Option(metavar="DIR", help="Save the scenario of each finding under this directory."),
+]
+INSPECT_IMAGES = Annotated[
+    bool,
+    typer.Option(
+        "--inspect-images",
+        help="Read volumes, health checks and stop signals from the images on the local engine.",
+    ),
 ]
 ALLOW_OUTSIDE_FILES = Annotated[
     bool,
@@ -104,21 +135,40 @@ ALLOW_OUTSIDE_FILES = Annotated[
 ]
 
 AGAINST = Annotated[
-    str | None,
+    list[str] | None,
     typer.Option(
-        metavar="STACK", help="Compare with this older stack, and fail only on new findings."
+        metavar="STACK",
+        help="Compare with this older stack, and fail only on new findings. For several stacks, "
+        "repeat the option or give a directory.",
     ),
 ]
 
 
+@dataclass(frozen=True)
+class _Outputs:
+    """The files that an audit writes."""
+
+    folder: Path
+    """The directory for the scenarios of the findings."""
+    overrides: Sequence[OverrideFile]
+    page: Path | None
+    nodes: Mapping[str, str]
+    """The real node of each service, if known, for the commands that come with the overrides."""
+    suggests_fix: bool
+    """True if `--fix` is possible, but was not given."""
+
+
 @handle_errors
 def audit(
-    stack: STACK = None,
+    stacks: STACKS = None,
     on: ON = None,
     from_swarm: FROM_SWARM = False,
+    node_count: NODES = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    inspect_images: INSPECT_IMAGES = False,
     fail_on: FAIL_ON = "outage",
+    strict: STRICT = False,
     against: AGAINST = None,
     fix: FIX = None,
     save: SAVE = None,
@@ -137,63 +187,121 @@ def audit(
     Example:
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
-    from simswarm.analysis.audit.audit_input import read_audit_input
-    from simswarm.analysis.audit.auditor import Auditor
-    from simswarm.analysis.audit.earlier_override import read_earlier_override
+    from simswarm.analysis.audit.input_options import InputOptions
+    from simswarm.analysis.audit.stack_names import StackArgument
+    from simswarm.analysis.audit.summary import Threshold, summarize
+    from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.runner.executor import open_workers
 
-    start_time, files, nodes = time.monotonic(), _split_paths(stack), dict[str, str]()
-    if from_swarm and on is not None:
-        raise InvalidUsage("--on and --from-swarm both specify a cluster; use only one of them")
-    if not files and (fix is not None or not from_swarm):
+    start_time, nodes = time.monotonic(), dict[str, str]()
+    arguments = [_parse_stack_argument(text) for text in stacks or ()]
+    if from_swarm and (on is not None or node_count is not None):
+        other = "--nodes" if on is None else "--on"
+        raise InvalidUsage(f"{other} and --from-swarm both specify a cluster; use only one of them")
+    if not arguments and (fix is not None or not from_swarm):
         raise InvalidUsage("expected a stack file, as in: simswarm audit stack.yml")
     if from_swarm:
-        on, nodes = _save_swarm_description(out, with_services=not files)
-        files, on = (files, on) if files else ([on], None)
+        on, nodes = _save_swarm_description(out, with_services=not arguments)
+        arguments, on = (arguments, on) if arguments else ([StackArgument((on,))], None)
     variables = build_variable_overrides(env, env_file)
-    read = partial(read_audit_input, allow_outside_files=allow_outside_files)
-    audit_input = read(files, on, variables)
-    old = None if against is None else read(_split_paths(against), on, variables, files)
-    target_directory = (
-        out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
+    options = InputOptions(
+        on=on, nodes=node_count, variables=variables, allow_outside_files=allow_outside_files
     )
-    _check_outputs(audit_input, target_directory, fix, save)
-    if fix is not None:
-        audit_input = replace(audit_input, earlier_labels=read_earlier_override(fix).labels)
+    audit_input, old, files = _read_inputs(arguments, against or (), options)
+    if inspect_images:
+        audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
+    folder = out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
+    overrides = plan_override_files(audit_input, fix)
+    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix=fix is None and bool(stacks))
+    _check_outputs(outputs)
+    audit_input = replace(audit_input, earlier_labels=read_earlier_labels(overrides))
     print_file_warnings(audit_input.warnings)
+    threshold = Threshold(fail_on, is_strict=strict)
     with (
         interrupt_on_sigterm(),
         open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
     ):
-        with show_run_progress() as progress:
-            report = Auditor(pool, progress).audit(audit_input, old)
-        folder = _save_scenarios(report, target_directory)
-        _print_report(report, folder, fail_on, time.monotonic() - start_time)
-        if report.is_interrupted:
-            raise typer.Exit(INTERRUPTED)
-        with OptionalOutput("the fixes") as override:
-            if fix is not None:
-                _write_fixes(report, audit_input, fix, nodes)
-        if fix is None and report.changes.override and stack is not None:
-            print_detail("next: --fix fixes.yml writes the fixes as an override file")
-        with OptionalOutput("the page") as page:
-            if save is not None:
-                _write_page(report, folder, pool, save)
+        report = _run_audit(audit_input, old, threshold, outputs, pool, start_time)
+    raise typer.Exit(_EXIT_CODES[summarize(report, threshold).verdict])
+
+
+def _run_audit(
+    audit_input: AuditInput,
+    old: AuditInput | None,
+    threshold: Threshold,
+    outputs: _Outputs,
+    pool: Executor,
+    start_time: float,
+) -> Report:
+    """Run the experiments, print the report, and write the requested files."""
+    from simswarm.analysis.audit.acceptance import describe_unused_rules
+    from simswarm.analysis.audit.auditor import Auditor
+    from simswarm.cli.audit_fixes import write_override_files
+
+    with show_run_progress() as progress:
+        report = Auditor(pool, progress, _print_first_findings).audit(audit_input, old)
+    folder = _save_scenarios(report, outputs.folder)
+    _print_report(report, threshold, folder, time.monotonic() - start_time)
+    if report.is_interrupted:
+        raise typer.Exit(INTERRUPTED)
+    for warning in describe_unused_rules(report.findings, audit_input.acceptance_rules):
+        warn(f"warning: {warning}")
+    with OptionalOutput("the fixes") as override:
+        if outputs.overrides:
+            write_override_files(report, audit_input, outputs.overrides, outputs.nodes)
+    if outputs.suggests_fix and report.changes.override:
+        print_detail("        --fix fixes.yml writes the tested fixes; -v shows all details")
+    with OptionalOutput("the page") as page:
+        if outputs.page is not None:
+            _write_page(report, threshold, folder, pool, outputs.page)
     if not (override.is_saved and page.is_saved):
         raise InvalidUsage("the report is complete, but a requested file wasn't saved")
-    if any(entry.fails(fail_on) for entry in report.entries):
-        raise typer.Exit(FAILED)
-    raise typer.Exit(UNDECIDED if report.unchecked else OK)
+    return report
 
 
-def _split_paths(argument: str | None) -> list[Path]:
-    """Split an argument at commas, as docker splits the value of `-c`."""
+def _parse_stack_argument(text: str) -> StackArgument:
+    """Parse `[NAME=]FILE[,FILE...]`. Docker splits the value of `-c` at commas too."""
+    from simswarm.analysis.audit.stack_names import STACK_NAME, StackArgument
     from simswarm.scenario.shipped import find_scenario
 
-    if argument is None:
-        return []
-    path = find_scenario(argument)
-    return [path] if path.exists() else list(map(Path, argument.split(",")))
+    if not text:  # such as an unset shell variable, which must not mean the current directory
+        raise InvalidUsage("expected a stack file, but an argument is empty")
+    if os.path.exists(path := find_scenario(text)):
+        return StackArgument((path,))
+    name, _, files = text.partition("=")
+    if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
+        name, files = "", text
+    return StackArgument(tuple(map(Path, files.split(","))), name)
+
+
+def _read_inputs(
+    arguments: Sequence[StackArgument], against: Sequence[str], options: InputOptions
+) -> tuple[AuditInput, AuditInput | None, list[Path]]:
+    """Return the input of the audit, its older version, and the files of the former."""
+    from simswarm.analysis.audit.audit_input import read_audit_input
+    from simswarm.analysis.audit.stack_paths import list_files
+    from simswarm.analysis.audit.stack_selection import select_old_stacks, select_stacks
+
+    stacks, old = select_stacks(arguments, options, warn), None
+    audit_input = read_audit_input(stacks, options)
+    if old_arguments := [_parse_stack_argument(text) for text in against]:
+        old_stacks = select_old_stacks(old_arguments, stacks, options, warn)
+        old = read_audit_input(old_stacks, options, stacks)
+    return audit_input, old, list_files(stacks)
+
+
+def _inspect_images(audit_input: AuditInput) -> AuditInput:
+    """Add the settings of the local images. If the engine doesn't respond, exit with code 6."""
+    from simswarm.analysis.audit.inspected_images import add_inspected_images
+    from simswarm.swarm.base.errors import Unavailable
+
+    try:
+        return add_inspected_images(audit_input)
+    except Unavailable as error:
+        message = f"--inspect-images: {error.message}"
+        warn(f"error: {message}", "  start Docker, set DOCKER_HOST, or omit the option")
+        print_failure(LIVE, message)
+        raise typer.Exit(LIVE) from None
 
 
 def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, dict[str, str]]:
@@ -240,14 +348,18 @@ def _compute_stack_hash(
     return compute_short_id({"files": paths, "variables": redact_secret_options(None, env)[1]})
 
 
-def _check_outputs(
-    audit_input: AuditInput, folder: Path, fix: Path | None, save: Path | None
-) -> None:
+def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
     from simswarm.analysis.audit.saving import require_replaceable
 
-    check_outputs({"--fix": fix, "--save": save}, folder.parent)
-    for description, path in (("the fixes", fix), ("the page", save)):
+    folder, overrides, save = (
+        outputs.folder,
+        [file.path for file in outputs.overrides],
+        outputs.page,
+    )
+    for fix in (*overrides, None):
+        check_outputs({"--fix": fix, "--save": save}, folder.parent)
+    for description, path in (*(("the fixes", path) for path in overrides), ("the page", save)):
         if path is None:
             continue
         if os.path.isdir(path):
@@ -256,10 +368,8 @@ def _check_outputs(
             raise InvalidUsage(f"{path}: {folder} is reserved for scenarios; choose another path")
         with OptionalOutput(description):
             check_writable(path)
-    if fix is not None:
-        require_replaceable(fix)
-    if fix is not None and len(audit_input.stacks) > 1:
-        raise InvalidUsage("--fix takes one stack at a time: simswarm audit STACK --on SCENARIO")
+    for path in overrides:
+        require_replaceable(path)
     if save is not None and save.suffix in (".yaml", ".yml"):
         raise InvalidUsage(f"--save {save}: expected a file name for the page, such as audit.html")
 
@@ -274,50 +384,44 @@ def _save_scenarios(report: Report, folder: Path) -> Path | None:
     return None
 
 
-def _write_page(report: Report, folder: Path | None, pool: Executor, path: Path) -> None:
-    from simswarm.analysis.audit.page import render_audit_page
+def _write_page(
+    report: Report, threshold: Threshold, folder: Path | None, pool: Executor, path: Path
+) -> None:
+    from simswarm.analysis.audit.page.document import render_audit_page
+    from simswarm.analysis.audit.summary import summarize
 
     check_writable(path)  # before all findings are run again
     with show_spinner("writing the page"):
-        render_audit_page(report, folder, pool).save(path)
+        render_audit_page(report, summarize(report, threshold), folder, pool).save(path)
     print_detail(f"wrote {path}")
 
 
-def _print_report(report: Report, folder: Path | None, fail_on: Severity, seconds: float) -> None:
-    from simswarm.analysis.audit.formatting import WIDTH, build_ci_outcomes, format_report
+def _print_first_findings(entries: Sequence[Entry]) -> None:
+    """Show the serious findings on a terminal while the fixes are tested."""
+    from simswarm.analysis.audit.summary import Threshold
 
-    total = f"{report.counts()} · {plural(report.runs, 'run')}"
-    if known := sum(not entry.is_new for entry in report.entries):
-        total += f" · {known} not new"
-    if report.is_interrupted:
-        total = f"INCOMPLETE: interrupted, and no fix was tried · {total}"
-    for line in format_report(report, folder, min(get_report_width() or WIDTH, WIDTH)):
-        print_text(line, wrap=False)
-    print_text("", total)
+    if state.shows_progress:
+        findings = [entry.finding for entry in entries if Threshold().is_exceeded_by(entry)]
+        for finding in findings:
+            print_status(f"found: {finding.message}", style="dim")
+
+
+def _print_report(
+    report: Report, threshold: Threshold, folder: Path | None, seconds: float
+) -> None:
+    from simswarm.analysis.audit.formatting import build_ci_outcomes
+    from simswarm.analysis.audit.summary import summarize
+    from simswarm.analysis.audit.text_report import WIDTH, TextReport
+
     print_status(f"took {seconds:.0f} s")
+    summary = summarize(report, threshold)
+    text = TextReport(report, summary, folder, min(get_report_width() or WIDTH, WIDTH))
+    body = text.format_verbose() if state.verbose else text.format_short()
+    print_text(*body, *text.format_verdict(), wrap=False)
+    if summary.problems and folder is not None and not state.verbose:
+        scenario = shlex.quote(str(folder / summary.problems[0].entries[0].file_name))
+        print_detail(f"next    simswarm view {scenario}", wrap=False)
     if state.format in PIPELINE_FORMATS:
-        print_outcomes(f"simswarm audit {report.name}", list(build_ci_outcomes(report, fail_on)))
+        print_outcomes(f"simswarm audit {report.name}", list(build_ci_outcomes(report, threshold)))
     elif state.format != "text":
         print_json(report.to_json(folder))
-
-
-def _write_fixes(
-    report: Report, audit_input: AuditInput, path: Path, nodes: Mapping[str, str]
-) -> None:
-    from simswarm.analysis.audit.earlier_override import read_earlier_override
-    from simswarm.analysis.audit.formatting import format_label_commands, format_override_file
-    from simswarm.analysis.audit.saving import save_generated_file
-
-    files = dict.fromkeys((*(source.document.file for source in audit_input.sources), str(path)))
-    deploy = f"docker stack deploy {' '.join(f'-c {shlex.quote(file)}' for file in files)} STACK"
-    earlier = read_earlier_override(path)
-    earlier.require_data_protection_kept(audit_input, report.changes)
-    save_generated_file(path, format_override_file(report, deploy, nodes))
-    for warning in earlier.describe_new_labels(report.changes):
-        warn(f"warning: {warning}")
-    print_detail(
-        f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix")
-    )
-    if report.changes.override:
-        for line in (*format_label_commands(report.changes.pins, nodes), deploy):
-            print_detail(f"  {line}", wrap=False)

@@ -197,6 +197,7 @@ class ScenarioRunner:
         world: World | None = None,
         digest: bool = True,
         hashes_trace: bool = True,
+        checks_invariants: bool = True,
         shares_objects: bool = True,
         planted: str | None = None,
     ) -> None:
@@ -211,6 +212,8 @@ class ScenarioRunner:
             world: Use this world instead of a new simulated one.
             digest: False saves the time for computing digests.
             hashes_trace: False leaves only `trace_digest` empty.
+            checks_invariants: False saves the time for checking invariants. The scenario must then
+                have no outcome checks, and no expectation about lost Raft entries.
             shares_objects: Let the nodes share equal objects once the swarm is large, to save
                 memory. Hunts, tests and checks of determinism do without.
             planted: The bug that the caller has planted.
@@ -227,7 +230,9 @@ class ScenarioRunner:
         self._is_simulated = world is None
         self._shares_objects = shares_objects and self._is_simulated
         self._hashes_trace = digest and hashes_trace
-        self.simulation = Simulation(self.world, scenario, self.seed)
+        self.simulation = Simulation(
+            self.world, scenario, self.seed, checks_invariants=checks_invariants
+        )
         if world is None:
             self.world.external_cas.fallback = build_external_ca_lookup(
                 self.simulation.view.committed
@@ -508,7 +513,7 @@ class ScenarioRunner:
     @property
     def invariants(self) -> Sequence[Invariant]:
         """All invariants that are checked during the run."""
-        return self.simulation.monitor.invariants
+        return self.simulation.invariants
 
     @property
     def known_end(self) -> Instant:

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
+from simswarm.check.swarm.commit_tracker import CommitTracker
 from simswarm.runner.client import Clients
 from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.event_executor import EventExecutor
@@ -65,7 +66,9 @@ changes.
 class Simulation:
     """Drives a scenario's events, traffic and checks on a simulated or real cluster."""
 
-    def __init__(self, world: World, scenario: Scenario, seed: int) -> None:
+    def __init__(
+        self, world: World, scenario: Scenario, seed: int, *, checks_invariants: bool = True
+    ) -> None:
         """Attach to a cluster environment (`world`) whose nodes have not booted yet."""
         self._world = world
         self.inferred = infer_applications(scenario)
@@ -77,8 +80,10 @@ class Simulation:
         self._uses_time = depends_on_time(scenario)
         self._next_wakeup: Instant | None = None
         self._injections = 0
-        self.monitor = Monitor(self._uptime, self._on_violation)
-        view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
+        self._monitor = Monitor(self._uptime, self._on_violation) if checks_invariants else None
+        commits = self._monitor.commits if self._monitor else CommitTracker()
+        self._observer = self._monitor or commits
+        view = self.view = ClusterView(world, scenario.cluster.manager_names, self._monitor)
         view.versions = get_client_and_engine_versions(scenario.cluster)
         view.addresses.hostnames = scenario.cluster.nodes_by_hostname
         if scenario.begin is None:
@@ -86,8 +91,8 @@ class Simulation:
         view.data.scenario = scenario
         view.applications = self.inferred.applications
         view.flows = dict(zip(list_flow_names(scenario.traffic), self.inferred.flows, strict=True))
-        self.monitor.stream.add_committed_listener(self.on_committed)
-        self.monitor.on_new_swarm = self._clear_committed_swarm_state
+        commits.stream.add_committed_listener(self.on_committed)
+        commits.on_new_swarm = self._clear_committed_swarm_state
         entropy = Entropy(seed).fork("scenario")
         self.copy = CopiedSwarm(world, view, scenario)
         self.clients = Clients(world, view, self.copy.adapt)
@@ -111,14 +116,25 @@ class Simulation:
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers, optional)
         self.convergence = StabilityTracker(view, None)
         self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
-        # only the monitor needs to see steps, so that one call for each is enough
-        self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
-        self.on_crash = self.monitor.on_crash
+        # only this observer needs to see steps, so that one call for each is enough
+        self.on_boot, self.on_step = self._observer.on_boot, self._observer.on_step
+        self.on_crash = self._observer.on_crash
         world.observers.append(self)
-        if scenario.cluster.gossip:
+        if scenario.cluster.gossip and checks_invariants:
             gossip = GossipMonitor(self._uptime, self._world_time, self._on_violation)
             self.monitor.gossip = gossip.invariants
             world.observers.append(gossip)
+
+    @property
+    def monitor(self) -> Monitor:
+        """The monitor of the invariants. Only a run that checks them has one."""
+        assert self._monitor is not None
+        return self._monitor
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """The invariants that this run checks."""
+        return self._monitor.invariants if self._monitor else ()
 
     def _attach_outcome_checks(self, scenario: Scenario) -> OutcomeChecks:
         """Create the outcome checks, and connect them to the world, the monitor and the clients."""
@@ -152,7 +168,7 @@ class Simulation:
         self._world.move_origin(delay)
         self.view.committed.move_origin(delay)
         self.view.truth.move_origin(delay)
-        for invariant in self.monitor.invariants:
+        for invariant in self.invariants:
             invariant.move_origin(delay)
 
     def begin(self) -> None:
@@ -181,7 +197,8 @@ class Simulation:
 
     def describe_stale_routes(self) -> str:
         """Describe stale routes in a node, proxy or load balancer, or return an empty string."""
-        return describe_stale_tables(self.view) or self.traffic.unsettled_reason()
+        # Comparing the tables of all nodes is costly, so it waits until the proxies are ready.
+        return self.traffic.unsettled_reason() or describe_stale_tables(self.view)
 
     def _world_time(self) -> Instant:
         return self._world.now
@@ -213,7 +230,7 @@ class Simulation:
 
     def on_record(self, record: TraceRecord) -> None:
         """Pass a trace record to the invariant monitor, and update the tracked cluster state."""
-        self.monitor.on_record(record)
+        self._observer.on_record(record)
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)

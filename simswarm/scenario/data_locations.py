@@ -18,7 +18,10 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.specs import Mount
 from simswarm.swarm.model.volumes import CLUSTER, find_node_local_data
 
-_SHARED_NAME = re.compile(r"(^|[/_-])(nfs|efs|cifs|gluster(fs)?|ceph(fs)?)($|[/_0-9-])")
+_SHARED_NAME = re.compile(
+    r"(^|[/_-])(nfs(share|data)?|efs|cifs|smb|nas|gluster(fs)?|ceph(fs)?|(moose|juice|seaweed)fs)"
+    r"($|[/_0-9-])|^(/mnt)?/shared?($|[/_-])|^/mnt/(swarm|cluster)"
+)
 """Host paths whose names suggest that a network file system is mounted there."""
 
 

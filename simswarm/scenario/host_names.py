@@ -71,8 +71,8 @@ def find_host_mentions(container: ContainerSpec) -> Iterator[Mention]:
     """Yield the host names in a container's variables, then those in its command."""
     for variable in container.env:
         name, _, value = variable.partition("=")
-        if not _NON_HOST_KEY.search(_normalize_key(name)):
-            yield from _find_mentions(value, name, _normalize_key(name))
+        if not _NON_HOST_KEY.search(normalize_key(name)):
+            yield from _find_mentions(value, name, normalize_key(name))
     yield from _find_mentions(" ".join((*container.command, *container.args)), "command", "")
 
 
@@ -81,7 +81,7 @@ def hash_host_names(name: str, value: str) -> str:
 
     The result is appended to the fingerprint of the variable's value.
     """
-    key = _normalize_key(name)
+    key = normalize_key(name)
     if _NON_HOST_KEY.search(key):
         # Fingerprints of a password's parts would make the password easier to guess. But a stack
         # may pass on a connection string under another name: `DATABASE_URL: ${DB_SECRET}`.
@@ -99,7 +99,7 @@ def strip_host_name_hashes(text: str) -> str:
     return _ENCODED_LIST.sub("", text)
 
 
-def _normalize_key(name: str) -> str:
+def normalize_key(name: str) -> str:
     """Normalize a variable or flag name: `--db-host` and `dbHost` both become `DB_HOST`."""
     return re.sub(r"[-.]|(?<=[a-z])(?=[A-Z])", "_", name.lstrip("-")).upper()
 
@@ -110,9 +110,9 @@ def _find_mentions(text: str, place: str, own_key: str) -> Iterator[Mention]:
     for index, word in enumerate(words):
         key, before = own_key, words[index - 1] if index else ""
         if assigned := _SETTING.fullmatch(word):
-            key, word = _normalize_key(assigned[1]), assigned[2]
+            key, word = normalize_key(assigned[1]), assigned[2]
         elif before.startswith("-") and "=" not in before:
-            key = _normalize_key(before)
+            key = normalize_key(before)
         if _NON_HOST_KEY.search(key):
             continue
         after = words[index + 1] if index + 1 < len(words) else ""
@@ -142,5 +142,5 @@ def _looks_like_host_address(address: re.Match[str], key: str) -> bool:
         return not address["scheme"].startswith(("file:", "unix:", "sqlite:", "s3:"))
     if address["user"] or host.startswith("tasks.") or (port and int(port[1:]) >= _LOWEST_PORT):
         return True
-    is_named = _HOST_KEY.search(key) is not None or key == _normalize_key(host)
+    is_named = _HOST_KEY.search(key) is not None or key == normalize_key(host)
     return is_named and (bool(port) or not address["rest"])

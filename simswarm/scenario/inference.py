@@ -495,8 +495,8 @@ class _ApplicationInferrer:
             return True
         if (exit := images[0].exit) is not None and exit.after != "never":
             return exit.code != 0
-        words = " ".join((service.name, *container.command, *container.args))
-        is_named = ONE_SHOT.search(service.name if container.health else words) is not None
+        words = " ".join((service.short_name, *container.command, *container.args))
+        is_named = ONE_SHOT.search(service.short_name if container.health else words) is not None
         return bool(service.ports) or not is_named
 
     def _are_peer_services(self, candidate: KnownService, other: KnownService) -> bool:

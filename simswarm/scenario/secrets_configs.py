@@ -11,8 +11,10 @@ from __future__ import annotations
 
 import base64
 import binascii
+import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Annotated, Any, NamedTuple
@@ -39,6 +41,7 @@ _QUOTED = re.compile(
 """Matches a variable assignment with a quoted value, which may span several lines."""
 _NAME = re.compile(rb"[A-Za-z_][\w.-]*")
 _BOM = b"\xef\xbb\xbf"
+_PLACEHOLDER_CONTENT = b"placeholder"
 _IsSecret = Callable[[str, str], bool]
 _KEPT: Mapping[FileKind, Kept] = {
     "config": "content",
@@ -55,6 +58,15 @@ class Payload(FrozenModel):
     size: Annotated[int, Field(ge=0)] = 0
     base64: AnyText | None = None
     """The base64-encoded content of a config or env file."""
+
+
+class Namespace(FrozenModel):
+    """The name and directory that keep the objects of an initial stack apart from others."""
+
+    name: Text
+    """The stack name that prefixes its services, networks, volumes, secrets and configs."""
+    directory: Text
+    """The absolute path against which a simulation resolves its relative bind mounts."""
 
 
 class Files(NamedTuple):
@@ -74,6 +86,12 @@ class Files(NamedTuple):
     """If True, services without networks join a default network, even in an unnamed stack."""
     budget: SizeBudget | None = None
     """The size budget shared by a scenario's stacks and commands; None for a standalone stack."""
+    uses_placeholders: bool = False
+    """If True, the missing variables and files of a stack get placeholders, as an audit needs."""
+    namespace: Namespace | None = None
+    """The namespace of a stack that is read from its files; a locked stack contains its own."""
+    search_path: Sequence[FilePath] = ()
+    """The directories in which to look for a referenced file before `base`."""
 
     @property
     def folder(self) -> FilePath | None:
@@ -99,6 +117,15 @@ class LockedFiles(FrozenModel):
     """The files that the stack refers to, by kind and path."""
     more: tuple[Mapping[str, Any], ...] = ()
     """The stack files after the first one."""
+    namespace: Namespace | None = None
+
+
+class MissingFile(NamedTuple):
+    """A file that a stack refers to, and that was replaced by a placeholder."""
+
+    kind: FileKind
+    path: str
+    """The path as written in the stack file."""
 
 
 class StackFiles:
@@ -109,6 +136,7 @@ class StackFiles:
         self.budget = files.budget or SizeBudget()
         self.kept: dict[str, dict[str, Any]] = {}
         """The payloads for a locked scenario."""
+        self.missing: list[MissingFile] = []
 
     def read(self, kind: FileKind, path: str) -> bytes:
         """Return the content of a file, or placeholder data if the content is redacted.
@@ -118,16 +146,25 @@ class StackFiles:
         """
         locked = self._locked.get(kind, {}).get(path)
         try:
-            content = (
-                restore_locked_data(locked)
-                if locked
-                else _read_referenced_file(kind, path, self._files)
-            )
+            content = restore_locked_data(locked) if locked else self._read_from_disk(kind, path)
         except PayloadReadError as error:
             raise OSError(22, str(error)) from None
         self.budget.spend(len(content.data))
         self.kept.setdefault(kind, {})[path] = content.kept.model_dump(exclude_defaults=True)
         return content.data
+
+    def _read_from_disk(self, kind: FileKind, path: str) -> SecretOrConfigData:
+        if not self._files.uses_placeholders:
+            return _read_referenced_file(kind, path, self._files)
+        with suppress(FileNotFoundError, NotADirectoryError):
+            content = _read_referenced_file(kind, path, self._files)
+            # Swarm refuses an empty secret or config, so such a file is yet to be filled in.
+            if content.data or kind == "env_file":
+                return content
+        self.missing.append(MissingFile(kind, path))
+        if kind == "env_file":
+            return build_secret_or_config_data("config", b"")
+        return build_secret_or_config_data("secret", _PLACEHOLDER_CONTENT)
 
 
 def read_payload(
@@ -156,7 +193,8 @@ def read_payload(
 
 
 def _read_referenced_file(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
-    data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
+    found = (folder for folder in files.search_path if os.path.lexists(folder / path))
+    data = files.named.read(path, _KEPT[kind], MAX_BYTES, next(found, files.base))
     if kind == "env_file":
         return _redact_env_file(data, _redact_variable, files)
     if files.named.is_untrusted:

@@ -16,6 +16,7 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.scenario.data_locations import Location, is_inside, locate_directory, locate_mount
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.mount_contents import Content, classify_mount
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.specs import ContainerSpec
 from simswarm.worlds.sim.machine.known_images import (
@@ -24,22 +25,12 @@ from simswarm.worlds.sim.machine.known_images import (
     load_known_images,
 )
 
-_USUAL_DATA = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
-"""Container paths where programs typically store data."""
-_WITHOUT_DATA = re.compile(
-    r"^(/usr/local)?/etc/(nginx|apache2|httpd|haproxy|php|mysql|postgresql|redis|prometheus"
-    r"|ssl/certs|hostname|hosts|localtime|timezone)(/|$)"
-    r"|^/(var/log|var/cache|var/lib/docker|tmp)(/|$)|^/docker-entrypoint"
-    r"|/(logs|node_modules|conf|conf\.d)/?$"
-    r"|\.(conf|cnf|cfg|ini|toml|ya?ml|sh|sql|log|pem|crt|key)$"
-)
-"""Container paths that hold only configuration, scripts, logs or caches."""
 _AUXILIARY = re.compile(
     r"^/(etc|var/log|docker-entrypoint)|\.[a-z]{2,4}$"
     r"|/(conf|config|configdb|auth|certs?|ssl|tls|scripts?|logs?|backups?|dumps?)(/|$)"
 )
 """Container paths that don't hold the live data of a database or store."""
-_SOCKETS = re.compile(r"^(/var)?/run(/|$)|\.sock$")
+_DOCUMENT_ROOT = re.compile(r"^/(usr/share/nginx|usr/local/apache2|var/www)(/|$)")
 _COMMAND_PREFIX = re.compile(
     r"""^([\s"'(]+|(\S*sh\s+-\w*c|exec|do|then|env|\w+=\S*|(gosu|su-exec)\s+\S+|\S*tini(\s+--)?"""
     r"|(\S*sh\s+)?\S*entrypoint\S*)(\s|$))*"
@@ -59,6 +50,7 @@ class DataDirectory(Value, frozen=True):
     """True for a data directory of the program; False for a mount with data somewhere in it."""
     is_exclusive: bool = False
     """True if a second server in this directory can damage the data."""
+    content: Content = "data"
 
     def has_same_files(self, other: DataDirectory) -> bool:
         """Return True if two directories within one scope refer to the same data."""
@@ -116,14 +108,14 @@ def find_service_data(
         return ServiceData(image, runs_server)
     own = list(_find_program_directories(image, container, shared)) if runs_server else []
     writable = [
-        DataDirectory(mount.target, location)
+        DataDirectory(mount.target, location, content=content)
         for mount in container.mounts
-        if not mount.read_only and not _SOCKETS.search(mount.target)
+        if not mount.read_only and (content := classify_mount(mount, container)) != "system"
         if (location := locate_mount(mount, shared)) is not None
         if all(mount != entry.location.mount for entry in own)
     ]
     is_data_server = runs_server and image.holds in ("database", "store")
-    others = [entry for entry in writable if _may_hold_data(entry.path, is_data_server)]
+    others = [entry for entry in writable if _may_hold_data(entry, image, is_data_server)]
     if others and re.search(r"\.(conf|cnf)\b", _join_command(container)):
         # The configuration file can move the data to one of the other mounts.
         own = [entry for entry in own if entry.location.kind != "unmounted"]
@@ -133,15 +125,28 @@ def find_service_data(
         return ServiceData(image, runs_server, (*own, *others), is_in_memory)
     if runs_server and image.is_exclusive and not _has_variable_directory(image, container):
         others = [replace(entry, is_exclusive=True) for entry in others]
-    # A named volume is there to keep something, wherever it is mounted.
-    kept = [entry for entry in writable if state == "volume" or entry.location.kind == "volume"]
+    # A named volume is there to keep something. For a store, even a log can be the data.
+    kept = [
+        entry
+        for entry in writable
+        if state == "volume"
+        or (entry.location.kind == "volume" and (entry.content != "logs" or is_data_server))
+    ]
     return ServiceData(image, runs_server, tuple(others or kept))
 
 
-def _may_hold_data(path: str, is_data_server: bool) -> bool:
-    if is_data_server and _AUXILIARY.search(path):
+def find_mount_point(image: KnownImage, directory: str) -> str:
+    """Return the container path at which a volume must be mounted to keep a data directory."""
+    return next((path for path in image.volumes if is_inside(directory, path)), directory)
+
+
+def _may_hold_data(directory: DataDirectory, image: KnownImage, is_data_server: bool) -> bool:
+    if is_data_server and _AUXILIARY.search(directory.path):
         return False
-    return bool(_USUAL_DATA.search(path)) or not _WITHOUT_DATA.search(path)
+    is_served = directory.location.kind == "directory" and _DOCUMENT_ROOT.search(directory.path)
+    if image.holds == "nothing" and is_served:
+        return False  # A plain web server only reads its pages.
+    return directory.content in ("data", "certificates")
 
 
 # ── the image ────────────────────────────────────────────────────────────────────────────────
@@ -162,6 +167,9 @@ def _choose_image_facts(
     image = (fitting or versions)[-1]
     if image == KnownImage() and re.search("(^|[_-])(db|database)$", service):
         image = _recognize_custom_database(container)
+    pattern = image.external_database
+    if pattern and any(re.match(pattern, variable) for variable in container.env):
+        image = replace(image, exclusive=False)
     return image if scenario is None else scenario.image(container.image).override(image)
 
 
@@ -201,6 +209,9 @@ def _runs_server(image: KnownImage, container: ContainerSpec) -> bool:
 def _list_data_paths(image: KnownImage, container: ContainerSpec) -> list[str]:
     """Return the image's data directories, as moved by the container's variables and flags."""
     paths = dict(enumerate(image.data))
+    for flag, path in image.data_by_flag:
+        if flag in _join_command(container).split():
+            paths[0] = path
     variables = dict(variable.partition("=")[::2] for variable in container.env)
     for index, name in enumerate(image.data_variables):
         if variables.get(name):

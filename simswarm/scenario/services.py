@@ -14,12 +14,17 @@ from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.spec_changes import apply_service_change
 from simswarm.docker.compose.model import Config, NetworkConfig, ServiceConfig
-from simswarm.docker.compose.stacks import DEFAULT_NETWORK, StackName, add_stack_prefix
+from simswarm.docker.compose.stacks import (
+    DEFAULT_NETWORK,
+    NAMESPACE_LABEL,
+    StackName,
+    add_stack_prefix,
+)
 from simswarm.docker.errors import Refusal
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.traefik.settings import mounts_docker_socket
-from simswarm.swarm.base.values import labels, replace
+from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
 from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec
 
@@ -52,6 +57,16 @@ class KnownService:
     def spec(self) -> ServiceSpec:
         """The service's initial spec."""
         return self.versions[0]
+
+    @property
+    def stack(self) -> str:
+        """The stack name in the service's labels, or "" if it has none."""
+        return label(self.spec.labels, NAMESPACE_LABEL) or ""
+
+    @property
+    def short_name(self) -> str:
+        """The service's name without the prefix of `stack`."""
+        return self.name.removeprefix(f"{self.stack}_") if self.stack else self.name
 
     @property
     def ports(self) -> list[Port]:
@@ -128,6 +143,15 @@ class Services:
     def find_preferring_exact_name(self, name: str) -> list[KnownService]:
         """Return the service with this exact name, or else the services with it as an alias."""
         return [self.by_name[name]] if name in self.by_name else self.find_by_name_or_alias(name)
+
+    def find_meant_by_caller(self, name: str, caller: KnownService) -> list[KnownService]:
+        """Return the services that `caller` means by a name, whether or not it can reach them.
+
+        Another stack's `db` is meant only if it is reachable, or if the caller's stack has none.
+        """
+        candidates = self.find_by_name_or_alias(name)
+        own = [service for service in candidates if service.stack == caller.stack]
+        return list(dict.fromkeys((*own, *self.resolve_from_caller(name, caller)))) or candidates
 
     def resolve_from_caller(self, name: str, caller: KnownService) -> list[KnownService]:
         """Return the services that a name can resolve to in the containers of `caller`."""

@@ -13,6 +13,10 @@ from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec, UpdateOr
 _PER_TASK = re.compile(r"\.Task\.(ID|Name)")
 _PER_SLOT = re.compile(r"\.Task\.")
 _PER_NODE = re.compile(r"\.Node\.")
+_BLOCK_STORAGE = re.compile(
+    r"ebs|rbd|dobs|cinder|gcepd|azureud|scaleio|hetzner|linode|linstor|pxd|portworx|vsphere|iscsi"
+)
+"""The volume plugins whose disks are attached to only one node at a time."""
 
 
 def _list_exclusive_directories(data: ServiceData) -> list[DataDirectory]:
@@ -48,6 +52,16 @@ def find_directory_shared_by_replicas(
     for directory in _list_exclusive_directories(data):
         is_reached = _is_on_all_nodes(directory) or (has_replicas and must_share_node)
         if is_reached and not _PER_SLOT.search(directory.location.address):
+            return directory
+    return None
+
+
+def find_directory_shared_in_failover(data: ServiceData) -> DataDirectory | None:
+    """Return an exclusive directory that tasks on two nodes can mount at once, if there is one."""
+    for directory in filter(_is_on_all_nodes, _list_exclusive_directories(data)):
+        mount = directory.location.mount
+        driver = "" if mount is None else mount.driver or dict(mount.options).get("driver", "")
+        if not _BLOCK_STORAGE.search(driver):
             return directory
     return None
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.analysis.audit.audit_input import read_audit_input
+from simswarm.analysis.audit.input_options import InputOptions
 from simswarm.analysis.plan import stack_plan
 from simswarm.cli.app import run
 from simswarm.runner.runner import ScenarioRunner
@@ -46,7 +47,7 @@ def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, c
     Path("bare.yaml").write_text(
         "simswarm: 1\nstack: stack.yml\nexpect: [converged: {within: 20s}]"
     )
-    audit_input = read_audit_input([STACK], None, {})
+    audit_input = read_audit_input([STACK], InputOptions())
     reports = [" ".join(map(str, audit_input.assumptions))]
     for command in (["run", "bare.yaml", "-v"], ["plan", "stack.yml", "stack.yml"]):
         assert run(command) == 0
@@ -62,7 +63,9 @@ def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, c
 
 def test_a_known_cluster_that_equals_the_default_does_not_grow():
     ON.write_text("simswarm: 1\ncluster: {managers: 3, workers: 3}")
-    assert read_audit_input([STACK], ON, {}).scenario.cluster == load_scenario(ON).cluster
+    assert (
+        read_audit_input([STACK], InputOptions(on=ON)).scenario.cluster == load_scenario(ON).cluster
+    )
 
 
 @pytest.mark.slow
@@ -80,13 +83,13 @@ def test_audit_adds_the_node_that_a_constraint_names_as_a_run_does():
     STACK.write_text(DEMANDING.replace("db01", "w9"))
     expected = load_scenario("simswarm: 1\nstack: stack.yml\n").cluster
     assert expected.workers == 9
-    assert read_audit_input([STACK], None, {}).scenario.cluster.machines == expected.machines
+    assert read_audit_input([STACK], InputOptions()).scenario.cluster.machines == expected.machines
 
 
 def test_the_nodes_assumed_for_the_stack_of_on_are_not_inherited():
     ON.write_text("simswarm: 1\nstack: stack.yml")
     small = Path("small.yml")
     small.write_text('version: "3.9"\nservices: {web: {image: "web:1"}}')
-    assert read_audit_input([small], ON, {}).scenario.cluster.workers == 3
+    assert read_audit_input([small], InputOptions(on=ON)).scenario.cluster.workers == 3
     plan = stack_plan.plan_change(small, small, on=load_scenario(ON))
     assert plan.cluster == "3 managers, 3 workers"

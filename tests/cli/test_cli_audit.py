@@ -151,6 +151,17 @@ def test_a_running_swarm_gives_its_nodes_and_names_the_one_with_the_data(capsys,
     assert f"--label-add {label}=true {host}\n" in Path("fixes.yml").read_text()
 
 
+@pytest.mark.slow
+def test_several_stacks_are_audited_on_the_nodes_of_a_running_swarm(capsys, monkeypatch):
+    Path("swarm.yaml").write_text("simswarm: 1\ncluster: {managers: 1, workers: 1}\n")
+    with served("swarm.yaml") as server:
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        _, said = answer(capsys, "audit", "a=stack.yml", "b=stack.yml", "--from-swarm")
+    assert {("managers", None), ("data-left-behind", "a_db"), ("data-left-behind", "b_db")} <= set(
+        keys(said)
+    )
+
+
 def test_run_and_check_write_the_formats_of_pipelines(capsys):
     expect = "expect:\n- {name: 'a, b', at_end: raft.term == 0}\n- {at_end: raft.term > 0}\n"
     Path("x.yaml").write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 0}}\n{expect}")

@@ -8,21 +8,27 @@ Invariants:
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Executor, as_completed
+from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from typing import Any
 
+from simswarm.analysis.audit.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
+from simswarm.analysis.audit.checks.memory import list_memory_tests, may_run_out_of_memory
+from simswarm.analysis.audit.checks.probes import list_probes
 from simswarm.analysis.audit.checks.startup import NO_ELIGIBLE_NODE
-from simswarm.analysis.audit.checks.weakness import INDEFINITE, compute_downtime, format_seconds
+from simswarm.analysis.audit.checks.weakness import INDEFINITE, compute_downtime
+from simswarm.analysis.audit.comparison import AuditedVersion, Comparison, compare_versions
 from simswarm.analysis.audit.experiments import (
     MAX_TESTED_ATTEMPTS,
     START_TIMES,
     Baseline,
+    Deploy,
     Experiment,
+    MemoryTest,
     Patch,
     Release,
     Setup,
@@ -36,7 +42,11 @@ from simswarm.analysis.audit.fixes import (
     build_proposals,
     combine_proposals,
 )
-from simswarm.analysis.audit.observation import Observation, observe
+from simswarm.analysis.audit.input_options import InputOptions
+from simswarm.analysis.audit.inspected_images import add_inspected_images
+from simswarm.analysis.audit.jobs import JobRunner, Progress
+from simswarm.analysis.audit.limitations import explain_limitation
+from simswarm.analysis.audit.observation import Observation
 from simswarm.analysis.audit.profiles import (
     build_downsizing_overrides,
     build_profiles,
@@ -44,20 +54,30 @@ from simswarm.analysis.audit.profiles import (
     find_likely_one_shots,
     find_oversized_services,
 )
-from simswarm.analysis.audit.report import Entry, Fix, Report, list_assumptions, summarize_effects
-from simswarm.runner.executor import create_process_pool, get_job_result
+from simswarm.analysis.audit.report import (
+    Entry,
+    Fix,
+    Report,
+    list_input_assumptions,
+    list_routine_assumptions,
+    summarize_effects,
+)
+from simswarm.analysis.audit.stack_origin import find_origin
+from simswarm.analysis.audit.stack_selection import (
+    Stacks,
+    list_stack_arguments,
+    select_old_stacks,
+    select_stacks,
+)
+from simswarm.analysis.audit.transition import plan_transition
+from simswarm.runner.executor import create_process_pool
 from simswarm.scenario.loading.write import format_flow_style
-from simswarm.scenario.model.audit import Acceptance
 from simswarm.scenario.text.settings import FlagValue
 
-Progress = Callable[[int, int, str], None]
-"""Callback that receives the number of finished runs, the number of planned runs, and the name of
-the current phase.
-"""
 _LOSES_REQUESTS = "deploy-loses-requests"
 _CHECKS_AFFECTED_BY_PINS = ("single-node", "patching")
 _PINNING_TRADEOFF = "the pinned node is a single point of failure, also during maintenance"
-_CAPACITY_CHECKS = ("no-room", "update-stuck", "never-starts")
+_CAPACITY_CHECKS = ("no-room", "out-of-memory", "update-stuck", "never-starts")
 _MAX_TASKS_TO_VARY = 10
 """The largest task count for which a release is repeated with other start-up times. Those runs only
 refine a finding, and take minutes for large services.
@@ -76,74 +96,156 @@ class StackResults:
     unchecked: list[str] = field(default_factory=list)
     findings: dict[Key, Finding] = field(default_factory=dict)
     """All findings, the worst first."""
+    undecided: list[str] = field(default_factory=list)
+    """The serious findings that may exist only because of a placeholder, as "not checked" lines."""
+    skipped: dict[str, str] = field(default_factory=dict)
+    """The services that were left out of the experiments, each with its line in `unchecked`."""
 
     def add(self, observations: Mapping[Experiment, Observation]) -> None:
         """Add observations, and recompute the findings."""
         self.observations |= observations
         combined = [*self.never_running, *build_findings(self.setup, self.observations)]
         combined.sort(key=lambda finding: finding.order)
-        self.findings = {finding.key: finding for finding in combined}
+        self.findings, self.undecided = {}, []
+        missing = self.setup.audit_input.missing
+        for finding in combined:
+            if finding.service in missing.unchecked_services:
+                continue
+            variable = missing.find_deciding_variable(finding.check, finding.service)
+            if variable is None or explain_limitation(self.setup, finding) is not None:
+                self.findings[finding.key] = finding
+            elif finding.severity != "blip":
+                self.undecided.append(
+                    f"{finding.check} for {finding.service}, since it depends on {variable}; "
+                    f"{missing.hint}"
+                )
+
+    def summarize(self, audit_input: AuditInput) -> AuditedVersion:
+        """Return the results for a comparison. `audit_input` includes the skipped services."""
+        reasons = (observation.incomplete_reason for observation in self.observations.values())
+        return AuditedVersion(
+            audit_input,
+            self.setup,
+            self.findings,
+            self.unchecked,
+            self.skipped,
+            has_gaps=any(reasons),
+        )
 
 
 class Auditor:
     """Runs the experiments of one audit on a pool of worker processes."""
 
-    def __init__(self, pool: Executor, progress: Progress | None = None) -> None:
-        self._pool, self._progress = pool, progress
-        self._done = self._planned = 0
-        self._step = ""
+    def __init__(
+        self,
+        pool: Executor,
+        progress: Progress | None = None,
+        on_findings: Callable[[Sequence[Entry]], None] | None = None,
+    ) -> None:
+        """Prepare an audit.
+
+        Args:
+            pool: The workers that run the experiments.
+            progress: Called after each run.
+            on_findings: Called with the findings before fixes are tested, which takes about as long
+                as finding them. It isn't called if there is no fix to propose.
+        """
+        self._jobs = JobRunner(pool, progress)
+        self._on_findings = on_findings
 
     def audit(self, audit_input: AuditInput, against: AuditInput | None = None) -> Report:
         """Audit a stack, and return the report.
 
         Args:
             audit_input: The stack and its cluster.
-            against: An older version of the stack. Findings that it also has are not marked as new.
+            against: An older version of the stack, over which the stack is deployed. Risks that it
+                also has are not marked as new.
 
         Raises:
             ScenarioError: The swarm refuses to deploy a stack.
         """
-        original, old = _select_services(audit_input), None
+        original, comparison = _select_services(audit_input), None
         setup = original.setup
         fixes: dict[Key, Fix] = {}
         advice: dict[Key, str] = {}
+        proposed: dict[Key, Proposal] = {}
         chosen = combine_proposals((), audit_input.version)
-        if not setup.profiles and not original.unchecked:
-            original.unchecked.append("no service appears to be long-running (audit.one_shot)")
+
+        def list_entries() -> list[Entry]:
+            compared = comparison or Comparison(original.findings)
+            findings = compared.merge_findings()
+            return [
+                Entry(
+                    finding,
+                    fixes.get(key),
+                    advice.get(key, ""),
+                    find_acceptance_reason(
+                        finding, findings.values(), audit_input.acceptance_rules
+                    ),
+                    is_new=key not in compared.known,
+                    is_actionable=not (key in proposed and proposed[key].is_limitation),
+                )
+                for key, finding in findings.items()
+            ]
+
         is_interrupted = False
         try:
             self._run_all_experiments(original, "experiments", vary_start_times=True)
             if against is not None:
-                old = self._run_all_experiments(_select_services(against), "the old stack").findings
-            fixes, advice, chosen = self._test_proposed_fixes(setup, original)
+                comparison = self._compare(against, audit_input, original, setup)
+                original.findings = dict(comparison.findings)
+                original.unchecked = list(comparison.unchecked)
+            proposed = build_proposals(
+                replace(setup, baseline=original.setup.baseline), list(original.findings.values())
+            )
+            if comparison is not None:
+                proposed = comparison.replace_proposals(proposed)
+            if self._on_findings and any(proposal.keys for proposal in proposed.values()):
+                self._on_findings(list_entries())
+            fixes, advice, chosen = self._test_proposed_fixes(setup, original, proposed)
         except KeyboardInterrupt:
             is_interrupted = True
-        entries = [
-            Entry(
-                finding,
-                fixes.get(key),
-                advice.get(key, ""),
-                _find_acceptance_reason(finding, audit_input.settings.accept),
-                is_new=old is None or finding.is_worse_than(old.get(key)),
-            )
-            for key, finding in original.findings.items()
-        ]
         return Report(
             name=audit_input.name,
             profiles=setup.profiles,
-            entries=tuple(entries),
-            assumptions=tuple(list_assumptions(setup, find_excluded_services(audit_input))),
+            entries=tuple(list_entries()),
+            input_assumptions=tuple(
+                list_input_assumptions(setup, find_excluded_services(audit_input))
+            ),
+            routine_assumptions=tuple(list_routine_assumptions(setup)),
             unchecked=(
                 *original.unchecked,
+                *original.undecided,
                 *_describe_incomplete_experiments(original),
                 *_describe_suspicious_results(original),
             ),
             effects=summarize_effects(original.setup, original.observations),
             changes=chosen,
-            version=audit_input.version,
-            runs=self._done,
+            origins=audit_input.origins,
+            runs=len(self._jobs.observations),
             is_interrupted=is_interrupted,
+            caveats=(
+                *audit_input.missing.list_caveats(setup.profiles),
+                *(() if comparison is None else comparison.caveats),
+            ),
         )
+
+    def _compare(
+        self, against: AuditInput, audit_input: AuditInput, results: StackResults, selected: Setup
+    ) -> Comparison:
+        """Audit the old stack, deploy the new stack over it, and compare the findings.
+
+        Unlike `results`, `selected` includes the services of the new stack that never start.
+        """
+        old_results = self._run_all_experiments(_select_services(against), "the old stack")
+        old, new = old_results.summarize(against), results.summarize(audit_input)
+        audited = selected.profiles.keys() - audit_input.missing.unchecked_services.keys()
+        transition = plan_transition(against, audit_input, old.checked_services, audited)
+        if transition is None:
+            return compare_versions(old, new, None)
+        self._jobs.phase, job = describe_experiment(Deploy()), transition.build_job()
+        self._jobs.run([job])
+        return compare_versions(old, new, (transition, self._jobs.observations[job]))
 
     # ── experiments ──────────────────────────────────────────────────────────────────────────
 
@@ -154,11 +256,14 @@ class Auditor:
 
         With `vary_start_times`, releases that lose requests are repeated with other start-up times.
         """
-        self._step = phase_name
+        self._jobs.phase = phase_name
         if not self._observe_baseline(stack_results):
             return stack_results
         self._run_experiments(stack_results, stack_results.setup.list_experiments())
-        more: list[Experiment] = []
+        more: list[Experiment] = [*list_probes(stack_results.setup)]
+        if may_run_out_of_memory(stack_results.setup):
+            self._run_experiments(stack_results, [MemoryTest()])
+            more += list_memory_tests(stack_results.setup, stack_results.observations[MemoryTest()])
         if not (patched := stack_results.observations[Patch()]).incomplete_reason:
             more += stack_results.setup.list_crashes_after_patch(patched)
         else:
@@ -205,9 +310,11 @@ class Auditor:
                 if stack_results.setup.audit_input.is_cluster_known
                 else "; describe your nodes with --on"
             )
-            stack_results.unchecked += [
-                f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
-            ]
+            lines = {
+                name: f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
+            }
+            stack_results.skipped |= lines
+            stack_results.unchecked += lines.values()
             stack_results.setup = _build_experiment_setup(
                 stack_results.setup.audit_input.without_services(failing)
             )
@@ -220,18 +327,10 @@ class Auditor:
 
         Finished observations are kept even after Ctrl-C.
         """
-        jobs = {
-            experiment: self._pool.submit(observe, stack_results.setup.build_job(experiment))
-            for experiment in dict.fromkeys(experiments)
-        }
-        self._planned += len(jobs)
-        finished = {}
+        jobs = {experiment: stack_results.setup.build_job(experiment) for experiment in experiments}
+        finished = self._jobs.observations
         try:
-            for job in as_completed(jobs.values()):
-                finished[job] = get_job_result(job)
-                self._done += 1
-                if self._progress is not None:
-                    self._progress(self._done, self._planned, self._step)
+            self._jobs.run(jobs.values())
         finally:
             stack_results.add(
                 {experiment: finished[job] for experiment, job in jobs.items() if job in finished}
@@ -240,44 +339,48 @@ class Auditor:
     # ── fixes ────────────────────────────────────────────────────────────────────────────────
 
     def _test_proposed_fixes(
-        self, setup: Setup, original: StackResults
+        self, setup: Setup, original: StackResults, proposed: Mapping[Key, Proposal]
     ) -> tuple[dict[Key, Fix], dict[Key, str], Changes]:
         """Test all proposed fixes together, and drop the fixes that are harmful or ineffective.
 
         Returns:
             The fixes, advice for the other findings, and the combined changes of the fixes.
         """
-        before, accepted = original.findings, setup.audit_input.settings.accept
-        proposed = build_proposals(
-            replace(setup, baseline=original.setup.baseline), list(before.values())
-        )
+        before, rules = original.findings, setup.audit_input.acceptance_rules
         advice = {
             key: proposal.description for key, proposal in proposed.items() if not proposal.keys
         }
         chosen = {
             key: proposal
             for key, proposal in proposed.items()
-            if proposal.keys and not _find_acceptance_reason(before[key], accepted)
+            if proposal.keys and not find_acceptance_reason(before[key], before.values(), rules)
         }
         while True:
             for key in _find_unpinned_proposals(chosen, proposed):
-                advice[key] = f"{UNSAFE}: {chosen.pop(key).description}"
+                advice[key] = f"{chosen.pop(key).description}; {UNSAFE}"
             if not chosen:
                 return {}, advice, combine_proposals((), setup.audit_input.version)
             combined = combine_proposals(
                 ((key[1] or "", proposal) for key, proposal in chosen.items()),
                 setup.audit_input.version,
+                setup.audit_input.origins,
             )
             trial = self._run_trial(setup, combined.complete, combined.labels, combined.version)
             if withdrawn := dict(_find_proposals_to_drop(chosen, original, trial)):
-                advice |= withdrawn
-                chosen = {key: proposal for key, proposal in chosen.items() if key not in withdrawn}
+                for key, reason in withdrawn.items():
+                    if (fallback := chosen.pop(key).fallback) is not None:
+                        chosen[key] = fallback
+                    else:
+                        advice[key] = reason
                 continue
             override_trial = trial
             if combined.by_hand and combined.override:
-                override_trial = self._run_trial(
-                    setup, combined.override, combined.labels, setup.audit_input.version
-                )
+                reported = [
+                    before[key].experiment
+                    for key, proposal in chosen.items()
+                    if _is_partly_manual(key, proposal, setup.audit_input.version)
+                ]
+                override_trial = self._run_override_trial(setup, combined, reported)
             elif combined.by_hand:
                 override_trial = original
             fixes = {
@@ -292,6 +395,22 @@ class Auditor:
         changed = _build_experiment_setup(setup.audit_input.with_override(keys, labels, version))
         return self._run_all_experiments(StackResults(changed), "testing the fixes")
 
+    def _run_override_trial(
+        self, setup: Setup, changes: Changes, experiments: Sequence[Experiment]
+    ) -> StackResults:
+        """Repeat experiments with only the override file applied, without the manual edits."""
+        keys, labels, version = changes.override, changes.labels, setup.audit_input.version
+        releases = [experiment for experiment in experiments if isinstance(experiment, Release)]
+        if len(releases) < len(experiments):
+            # Which node failure is the worst depends on the placement, so all must be repeated.
+            return self._run_trial(setup, keys, labels, version)
+        changed = _build_experiment_setup(setup.audit_input.with_override(keys, labels, version))
+        trial = StackResults(changed)
+        if releases and self._observe_baseline(trial):
+            running = trial.setup.profiles
+            self._run_experiments(trial, (item for item in releases if item.service in running))
+        return trial
+
 
 def _select_services(audit_input: AuditInput) -> StackResults:
     """Choose the services to audit, and list the skipped ones as "not checked".
@@ -300,7 +419,7 @@ def _select_services(audit_input: AuditInput) -> StackResults:
     """
     audit_input = audit_input.without_services(find_excluded_services(audit_input))
     skipped = {
-        name: f"{reason}; list it under audit.one_shot, or write one_shot: [] to audit it (--on)"
+        name: f"{reason}; list it under x-simswarm.audit.one_shot, or write [] there to audit it"
         for name, reason in find_likely_one_shots(audit_input).items()
     }
     oversized, reduced = (
@@ -310,31 +429,26 @@ def _select_services(audit_input: AuditInput) -> StackResults:
     if reduced:
         audit_input = audit_input.with_override(reduced, {}, audit_input.version)
     skipped |= find_oversized_services(audit_input)
-    unchecked = [f"{name}, since it {reason}" for name, reason in skipped.items()]
+    missing = audit_input.missing
+    unchecked = list(missing.describe_unchecked({s.name for s in audit_input.scenario.services}))
+    lines = {
+        name: f"{name}, since it {reason}"
+        for name, reason in skipped.items()
+        if name not in missing.unchecked_services
+    }
+    unchecked += lines.values()
     unchecked += [
         f"{name} as written, since it {oversized[name]}. "
         f"Its results are for {format_flow_style(keys)}"
         for name, keys in reduced.items()
         if name not in skipped
     ]
-    return StackResults(
-        _build_experiment_setup(audit_input.without_services(skipped)), unchecked=unchecked
-    )
+    setup = _build_experiment_setup(audit_input.without_services(skipped))
+    return StackResults(setup, unchecked=unchecked, skipped=lines)
 
 
 def _build_experiment_setup(audit_input: AuditInput) -> Setup:
     return Setup(audit_input, build_profiles(audit_input))
-
-
-def _find_acceptance_reason(finding: Finding, accepted_findings: Sequence[Acceptance]) -> str:
-    matching = (
-        acceptance
-        for acceptance in accepted_findings
-        if acceptance.service in (None, finding.service)
-    )
-    return next(
-        (acceptance.reason for acceptance in matching if acceptance.check == finding.check), ""
-    )
 
 
 def _describe_incomplete_experiments(stack_results: StackResults) -> Iterator[str]:
@@ -370,7 +484,7 @@ def _describe_suspicious_results(stack_results: StackResults) -> Iterator[str]:
         ):
             continue
         effect, release = observation.services[name], f"a good release of {name}"
-        if effect.pending and not stack_results.setup.audit_input.is_cluster_known:
+        if effect.pending and not stack_results.setup.audit_input.has_known_capacity(profile.spec):
             yield f"{release}: {effect.pending}; describe your nodes with --on"
         elif effect.update != "completed":
             yield f"{release}: the update ends in state {effect.update}"
@@ -445,6 +559,12 @@ def _find_inconclusive_reason(
     )
 
 
+def _is_partly_manual(key: Key, proposal: Proposal, version: str | None) -> bool:
+    """Return True if a proposal has both keys for the override file and edits to make by hand."""
+    changes = combine_proposals([(key[1] or "", proposal)], version)
+    return bool(changes.by_hand and changes.override)
+
+
 def _is_improvement(after: Finding, before: Finding) -> bool:
     return before.is_worse_than(after) or after.seconds < before.seconds
 
@@ -471,22 +591,25 @@ def _build_tested_fix(
     `trial` is the result with all changes applied; `override_trial` is the result with only the
     override file, without the manual edits.
     """
-    own_changes = combine_proposals([(key[1] or "", proposal)], original.setup.audit_input.version)
+    origin = find_origin(original.setup.audit_input.origins, key[1])
+    own_changes = combine_proposals([(key[1] or "", proposal)], origin.version)
     effects = [
         effect for effect in _find_fix_side_effects(original, trial) if effect.service == key[1]
     ]
     costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]
-    if proposal.pin is not None:
+    if key[0] == "two-writers":
+        costs = []  # The old task merely hid these findings, at the risk of damaging the data.
+    elif proposal.pin is not None:
         costs = (
             [_PINNING_TRADEOFF]
             if any(effect.check in _CHECKS_AFFECTED_BY_PINS for effect in effects)
             else []
         )
     remaining = trial.findings.get(key)
-    if remaining is None and key[0] == "broken-release" and key[1]:
+    if key[0] == "broken-release" and key[1]:
         seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])
         if seconds > 0:
-            costs.append(f"{key[1]} is down for {format_seconds(seconds)} until the rollback")
+            costs.append("a broken release still causes a short downtime")
     remaining_with_override = (
         override_trial.findings.get(key) if own_changes.by_hand and own_changes.override else None
     )
@@ -500,13 +623,15 @@ def _build_tested_fix(
 
 
 def audit(
-    source: str | Path | Sequence[str | Path],
+    source: Stacks,
     *,
     on: str | Path | None = None,
+    nodes: int | None = None,
     env: Mapping[str, str] | None = None,
-    against: str | Path | None = None,
+    against: Stacks | None = None,
     jobs: int | None = None,
     allow_outside_files: bool = False,
+    inspect_images: bool = False,
 ) -> Report:
     """Inject common faults into a stack, report its weaknesses, and test fixes for them.
 
@@ -515,13 +640,20 @@ def audit(
 
     Args:
         source: The path of a stack file, a list of stack files to merge, or the path of a scenario.
+            For several stacks on one swarm, a directory, or a mapping from the name of each stack
+            to its file or files. Their services are then named `STACK_service`.
         on: The path of a scenario that describes the cluster, images, applications and traffic. By
             default, a cluster that fits the stack is assumed.
-        env: Values for the variables in the stack files.
-        against: The path of an older stack file. Findings that it also has are not marked as new.
+        nodes: The number of nodes, if no scenario describes the cluster. One or two nodes have one
+            manager, and more nodes have three.
+        env: Values for the variables in the stack files. Unset variables get placeholders.
+        against: The older version, in one of the forms of `source`.
+            Findings that it also has are not marked as new.
         jobs: The number of worker processes. The default is one per core.
         allow_outside_files: True to follow symbolic links and file references that lead outside the
             project directory.
+        inspect_images: True to read volumes, health checks and stop signals from the images on the
+            local Docker engine. No image is pulled or run.
 
     Returns:
         The report. Its `findings` are sorted by severity, worst first; each has `severity`
@@ -531,6 +663,7 @@ def audit(
 
     Raises:
         ScenarioError: A file is invalid or outside the project, or the swarm refuses the stack.
+        Unavailable: `inspect_images` is True, and the Docker engine doesn't respond.
 
     Example:
         >>> import pathlib, simswarm
@@ -540,14 +673,23 @@ def audit(
         >>> report.findings[0].message
         'db has no volume for its data, so each new task starts empty'
     """
-    files = [Path(source)] if isinstance(source, str | Path) else list(map(Path, source))
     variables = {
         f'env["{name}"]': FlagValue(value, "env", name) for name, value in (env or {}).items()
     }
-    where = None if on is None else Path(on)
-    read = partial(read_audit_input, allow_outside_files=allow_outside_files)
-    audit_input = read(files, where, variables)
-    old = None if against is None else read([Path(against)], where, variables, files)
+    options = InputOptions(
+        on=None if on is None else Path(on),
+        nodes=nodes,
+        variables=variables,
+        allow_outside_files=allow_outside_files,
+    )
+    stacks, old = select_stacks(list_stack_arguments(source), options, warnings.warn), None
+    audit_input = read_audit_input(stacks, options)
+    if against is not None:
+        older = select_old_stacks(list_stack_arguments(against), stacks, options, warnings.warn)
+        old = read_audit_input(older, options, stacks)
+    if inspect_images:
+        audit_input = add_inspected_images(audit_input)
+        old = None if old is None else add_inspected_images(old)
     with create_process_pool(jobs, imports_main=False) as pool:
         report = Auditor(pool).audit(audit_input, old)
         if report.is_interrupted:

@@ -16,6 +16,7 @@ from simswarm.analysis.audit.audit_input import AuditInput
 from simswarm.analysis.audit.fixes import Changes
 from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.analysis.audit.saving import read_generated_file
+from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
@@ -80,13 +81,14 @@ class EarlierOverride:
                     yield f"'order: stop-first' of {name}"
 
 
-def read_earlier_override(path: Path) -> EarlierOverride:
+def read_earlier_override(path: Path, stack: str = "") -> EarlierOverride:
     """Read the data-safety settings of an existing override file.
 
     The file must have passed `require_replaceable`. If it does not exist, the result has no
-    settings.
+    settings. If the name of the `stack` is given, it becomes the prefix of the services.
     """
-    services = dict(_SERVICE.findall(read_generated_file(path) if os.path.isfile(path) else ""))
+    text = read_generated_file(path) if os.path.isfile(path) else ""
+    services = {add_stack_prefix(stack or None, key): keys for key, keys in _SERVICE.findall(text)}
     return EarlierOverride(
         path,
         {name: pin[1] for name, keys in services.items() if (pin := _PIN.search(keys))},

@@ -33,7 +33,15 @@ class ExpectedNodeFailure:
     """The services whose tasks must all be on these nodes at the time of the crash."""
 
 
-Fault: TypeAlias = ExpectedRunningImage | ExpectedNodeFailure
+@dataclass(frozen=True)
+class ExpectedIsolation:
+    """The expected effect of a partition: it cuts off a node that runs a task of the service."""
+
+    node: str
+    service: str
+
+
+Fault: TypeAlias = ExpectedRunningImage | ExpectedNodeFailure | ExpectedIsolation
 
 
 def find_pending_reason(view: ClusterView, service: str) -> str:
@@ -55,6 +63,7 @@ class Evidence:
         self._listened_after: Duration | None = None
         self._elsewhere: set[str] = set()
         self._without_capacity: set[str] = set()
+        self._is_on_node = False
 
     def collect(self, now: Instant, *, has_fired: bool) -> None:
         """Sample the state of the containers. Call this once per simulated second."""
@@ -66,6 +75,11 @@ class Evidence:
                         self._started_at = self._started_at or now
                         if container.listening:
                             self._listened_after = now - self._started_at
+            case ExpectedIsolation(node, service) if not has_fired:
+                self._is_on_node = any(
+                    (container.node, container.service) == (node, service)
+                    for container in containers
+                )
             case ExpectedNodeFailure(nodes, colocated) if colocated and not has_fired:
                 self._elsewhere = {
                     container.service for container in containers if container.node not in nodes
@@ -85,6 +99,8 @@ class Evidence:
             case ExpectedRunningImage(_, _, listens_after) if self._listened_after is not None:
                 if listens_after is None or self._listened_after + SECOND < listens_after:
                     return "the new image behaved like a good one"
+            case ExpectedIsolation(node, service) if not self._is_on_node:
+                return f"{service} could not be moved to {node} before the partition"
             case ExpectedNodeFailure(nodes, colocated):
                 if running := [node for node in nodes if not self._view.truth.is_unavailable(node)]:
                     return f"{', '.join(running)} kept running"

@@ -7,16 +7,17 @@ Invariant: a finding's scenario is the experiment that has shown it, with an exp
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import get_args
 
+from simswarm.analysis.audit.causes import Cause, identify_causes
 from simswarm.analysis.audit.checks.context import Context, Observations
 from simswarm.analysis.audit.checks.dispatch import find_weaknesses
 from simswarm.analysis.audit.checks.weakness import SEVERITIES, Severity, Weakness
 from simswarm.analysis.audit.experiments import Experiment, Setup
-from simswarm.analysis.audit.observation import Observation
 from simswarm.analysis.audit.profiles import Profile
 from simswarm.files.problems import Place
+from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model.audit import Check
 from simswarm.swarm.base.time import Instant, format_duration
@@ -46,10 +47,14 @@ class Finding:
     """The time of the fault in that scenario."""
     order: tuple[float, ...]
     """The sort key that puts the worst finding first."""
+    causes: frozenset[Cause] = frozenset()
+    """The identity of `cause`, by which findings are matched across versions of the stack."""
+    alternatives: tuple[Finding, ...] = ()
+    """The less severe findings with the same check and service, but with other causes."""
 
     @property
     def key(self) -> Key:
-        """The check and service, which identify the finding across audits of the same stack."""
+        """The check and service, which identify the finding within a report."""
         return self.check, self.service
 
     def is_worse_than(self, other: Finding | None) -> bool:
@@ -64,29 +69,40 @@ def build_findings(setup: Setup, observations: Observations) -> list[Finding]:
         for experiment in observations
         for name, weakness in find_weaknesses(Context(setup, observations, experiment))
     ]
-    worst: dict[Key, Finding] = {}
-    for order, name, weakness, experiment in sorted(
+    by_key: dict[Key, dict[frozenset[Cause], Finding]] = {}
+    for _, name, weakness, experiment in sorted(
         weaknesses, key=lambda item: (item[0], item[1] or "")
     ):
-        if (weakness.check, name) not in worst:
-            observation = observations[experiment]
-            worst[weakness.check, name] = Finding(
-                severity=weakness.severity,
-                check=weakness.check,
-                service=name,
-                message=weakness.message,
-                cause=weakness.cause,
-                seconds=weakness.seconds,
-                place=setup.audit_input.locate_key(name, *weakness.keys),
-                assumptions=weakness.assumptions,
-                experiment=experiment,
-                scenario=_build_reproducing_scenario(
-                    setup, experiment, observation, name, weakness
-                ),
-                at=observation.fault_at,
-                order=order,
-            )
-    return list(worst.values())
+        by_causes = by_key.setdefault((weakness.check, name), {})
+        causes = identify_causes(weakness, setup.profiles.get(name or ""), experiment)
+        if causes not in by_causes:
+            context = Context(setup, observations, experiment)
+            scenario = setup.build_scenario(experiment)
+            by_causes[causes] = build_finding(context, name, weakness, scenario)
+    groups = (list(by_causes.values()) for by_causes in by_key.values())
+    return [replace(worst, alternatives=tuple(others)) for worst, *others in groups]
+
+
+def build_finding(
+    context: Context, service: str | None, weakness: Weakness, scenario: Json
+) -> Finding:
+    """Return the finding for a weakness. `scenario` is its experiment, without expectations."""
+    profile = context.setup.profiles.get(service or "")
+    return Finding(
+        severity=weakness.severity,
+        check=weakness.check,
+        service=service,
+        message=weakness.message,
+        cause=weakness.cause,
+        seconds=weakness.seconds,
+        place=context.setup.audit_input.locate_key(service, *weakness.keys),
+        assumptions=weakness.assumptions,
+        experiment=context.experiment,
+        scenario=_build_reproducing_scenario(context, service, weakness, scenario),
+        at=context.observation.fault_at,
+        order=_compute_sort_key(weakness, profile),
+        causes=identify_causes(weakness, profile, context.experiment),
+    )
 
 
 def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[float, ...]:
@@ -96,17 +112,16 @@ def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[floa
         return severity, False, False, False, kind
     is_minor = weakness.severity == "data" and not profile.storage.is_database
     reach = not profile.serves_clients, profile.route is None
+    if weakness.check == "unreachable":  # It fails already, whereas the others only could.
+        reach = False, False
     # Among equal findings, stateless services come first because they are easier to fix.
     return severity, is_minor, *reach, kind, profile.may_hold_state, -weakness.seconds
 
 
 def _build_reproducing_scenario(
-    setup: Setup,
-    experiment: Experiment,
-    observation: Observation,
-    service: str | None,
-    weakness: Weakness,
+    context: Context, service: str | None, weakness: Weakness, scenario: Json
 ) -> str:
+    setup, experiment, observation = context.setup, context.experiment, context.observation
     expectation = weakness.expectation
     if expectation is None:
         assert service is not None
@@ -115,7 +130,7 @@ def _build_reproducing_scenario(
         expectation = expectation or setup.expect_availability(experiment, service)
     heading = {"name": f"{weakness.check}-{service or 'swarm'}"[:80], "title": weakness.message}
     end = {"until": format_duration(observation.end)} if observation.has_begun else {}
-    experiment_data = {"simswarm": 1, **heading, **setup.build_scenario(experiment), **heading}
+    experiment_data = {"simswarm": 1, **heading, **scenario, **heading}
     return format_scenario_data(
         {**experiment_data, "seed": observation.seed, **end, "expect": [expectation]}
     )

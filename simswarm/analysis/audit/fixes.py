@@ -17,23 +17,30 @@ import hashlib
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any
 
+from simswarm.analysis.audit.checks.memory import advise_on_memory
 from simswarm.analysis.audit.experiments import (
     BROKEN_RELEASE_LIFETIME,
     WINDOW,
     Crash,
     Experiment,
+    Partition,
+    Release,
     Setup,
 )
 from simswarm.analysis.audit.findings import Finding, Key
+from simswarm.analysis.audit.limitations import NO_ROLLBACK, explain_limitation
+from simswarm.analysis.audit.probe import Probe
 from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.stack_origin import StackOrigin, find_origin, parse_minor_version
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import count_required_nodes, get_max_tasks_per_node
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model.environment import is_secret
+from simswarm.scenario.service_data import find_mount_point
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import (
@@ -47,7 +54,7 @@ from simswarm.swarm.model.specs import (
 
 Keys = Mapping[tuple[str, ...], Any]
 """Compose settings of a service, as a mapping from the path of each key to its value."""
-UNSAFE = "protect the service's data first, because this change replaces its tasks"
+UNSAFE = "apply it by hand, because it replaces a task whose state may be lost"
 YOUR_COMMAND = "YOUR COMMAND"
 _TEST = ("healthcheck", "test")
 _UPDATE = ("deploy", "update_config")
@@ -55,18 +62,20 @@ _STOP_FIRST: Keys = {(*_UPDATE, "order"): "stop-first"}
 _INTRODUCED_IN = {"order": 4, "start_period": 4, "preferences": 3}
 """The minor version of the Compose 3.x format that introduced each key."""
 _RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")
-_NO_OVERLAP = "the service may hold state, so two of its tasks must not run side by side"
-_IF_STATELESS = f"none: {_NO_OVERLAP}. If it is stateless, set state: none under applications"
+_IF_STATELESS = "if it keeps no state in its container"
 _IF_SERVER = (
     "the service may be a one-off command (see audit.one_shot), which a change could rerun. "
     "If it is a server"
 )
 _IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
+_ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
 _ADVICE = {
+    "untagged-image": "add the tag of the version that runs now; an older one may refuse the data",
     "managers": "use three managers, or five, with no majority in any one zone or rack",
     "no-room": "add an eligible node, or lower the service's reservations",
     "never-starts": "change the service or the cluster: simswarm check shows the reason",
     "quorum": "move each quorum member's data to a separate node, then pin the member there",
+    "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
     "update-stuck": "use order: stop-first, or leave capacity for one more task",
 }
 
@@ -100,6 +109,8 @@ class Proposal:
     tradeoff: tuple[str, ...] = ()
     """The known drawbacks of the change that the experiments cannot show."""
     pin: Pin | None = None
+    fallback: Proposal | None = None
+    """A weaker change to test instead if the cluster has no capacity for this one."""
     is_limitation: bool = False
     """True if no safe change to the stack file removes the finding. `description` then says why."""
 
@@ -119,6 +130,12 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
     pins = {name: pin for pin in _plan_node_pins(setup, losing) for name in pin.services}
     result = {}
     for finding in findings:
+        if (reason := explain_limitation(setup, finding)) is not None:
+            result[finding.key] = Proposal(reason, is_limitation=True)
+            continue
+        if finding.check == "quorum" and isinstance(finding.experiment, Release):
+            result[finding.key] = Proposal(_ONE_MEMBER_AT_A_TIME)
+            continue
         if finding.check in _ADVICE:
             result[finding.key] = Proposal(_ADVICE[finding.check])
             continue
@@ -129,9 +146,21 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         elif any(
             map(_is_restart_triggering_key, proposal.keys)
         ) and not _is_data_safe_during_restart(setup, profile, gets_pin=profile.name in pins):
-            proposal = Proposal(f"{UNSAFE}: {proposal.description}")
-        result[finding.key] = proposal
+            proposal = Proposal(f"{proposal.description}; {UNSAFE}")
+        result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
     return result
+
+
+def _withhold_if_input_is_missing(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:
+    """Turn a change into advice if it affects a service whose settings have placeholders."""
+    pin = proposal.pin
+    affected = (profile.name,) if pin is None else (*pin.services, *pin.readers)
+    variable = setup.audit_input.missing.find_variable_blocking_fix(affected)
+    if variable is None or not proposal.keys:
+        return proposal
+    # The pin stays in the proposal, so that the changes which rely on it are withheld too.
+    description = f"set {variable} to have this fix tested: {proposal.description}"
+    return Proposal(description, pin=pin)
 
 
 def _is_data_safe_during_restart(setup: Setup, profile: Profile, *, gets_pin: bool) -> bool:
@@ -150,13 +179,12 @@ def _is_data_safe_during_restart(setup: Setup, profile: Profile, *, gets_pin: bo
         return False
     if not storage.local or not profile.is_replicated:
         return True
-    return len(profile.nodes) == 1 and (
-        setup.audit_input.is_cluster_known or profile.is_pinned_by_name
-    )
+    is_certain = setup.audit_input.has_known_nodes(profile.spec) or len(setup.nodes) == 1
+    return len(profile.nodes) == 1 and (is_certain or profile.is_pinned_by_name)
 
 
 def _is_restart_triggering_key(path: tuple[str, ...]) -> bool:
-    return path[0] == "healthcheck" or path[1] == "restart_policy"
+    return path[0] in ("healthcheck", "stop_grace_period") or path[1] == "restart_policy"
 
 
 def _is_capacity_unknown(setup: Setup, profile: Profile) -> bool:
@@ -170,27 +198,29 @@ def _is_capacity_unknown(setup: Setup, profile: Profile) -> bool:
     return needs_capacity and not setup.audit_input.is_cluster_known
 
 
-def _uses_host_network(profile: Profile) -> bool:
-    """Return True if the service is attached to the host network.
-
-    Two of its tasks on one node would then compete for a port, which the scheduler cannot detect.
-    """
-    return any(network.target == "host" for network in profile.spec.task.networks)
-
-
 def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None) -> Proposal:
     keys: Keys
+    if isinstance(probe := finding.experiment, Probe):
+        return Proposal(probe.fix_description, probe.fix_keys, probe.fix_tradeoff)
     match finding.check:
+        case "out-of-memory":
+            return Proposal(advise_on_memory(setup, profile))
         case "data-left-behind":
             return _propose_data_fix(profile, pin)
         case "broken-release" | "deploy-loses-requests":
-            return _propose_release_fix(
-                setup, profile, rolls_back=finding.check == "broken-release"
+            return _propose_release_fix(setup, profile, is_broken=finding.check == "broken-release")
+        case "two-writers" if isinstance(finding.experiment, Partition):
+            # A pin would give up the failover for which the user chose shared storage.
+            return Proposal(
+                "pin each task to one node and fail over by hand, or use storage that only one "
+                "node can attach"
             )
+        case "two-writers" if not isinstance(finding.experiment, Release):
+            return Proposal("give each service its own volume or directory")
         case "two-writers" if profile.tasks > 1:
             return Proposal("run one replica, or give each replica its own volume")
         case "two-writers":
-            return Proposal("order: stop-first", _STOP_FIRST)
+            return Proposal("order: stop-first", _STOP_FIRST, ("a deploy interrupts the service",))
         case "never-restarted":
             return _propose_restart_fix(profile.restart)
         case "slow-start":
@@ -198,7 +228,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
             keys = {("healthcheck", "start_period"): format_duration(period)}
             tradeoff = (
                 "the service's tasks restart once",
-                "a task that never becomes healthy is stopped later",
+                "a hanging task is stopped later",
             )
             return Proposal(f"a start_period of {format_duration(period)}", keys, tradeoff)
         case "single-zone" if finding.severity == "blip" and _is_zone_failure(finding.experiment):
@@ -230,22 +260,13 @@ def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
 
 
 def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
-    if profile.may_hold_state:
-        if finding.severity == "outage" and profile.storage.local:
-            return Proposal(
-                "none in this file: failover requires the data to be on another node too"
-            )
-        storage = profile.storage
-        if storage.has_data_mount or storage.is_database or storage.is_volume_missing:
-            return Proposal(
-                "none in this file: failover requires an application that replicates its data"
-            )
-        return Proposal(_IF_STATELESS)
     if finding.severity == "outage":
-        return Proposal("let more nodes satisfy the service's constraints, and run two replicas")
+        return Proposal("relax the constraints, or label more nodes, so that the task can move")
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")
-    if _uses_host_network(profile):
+    if profile.may_hold_state:
+        return Proposal(f"replicas: 2, {_IF_STATELESS}")
+    if profile.uses_host_network:
         return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible")
     if _is_capacity_unknown(setup, profile):
         return Proposal(f"replicas: 2, {_IF_CAPACITY}")
@@ -255,8 +276,8 @@ def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> 
 def _propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
     if pin is not None:
         description = (
-            "find the node that runs the task now (docker service ps), label only that node, and "
-            "pin the service to it. On any other node it starts empty"
+            "label only the node that runs the task now (docker service ps), and pin the service "
+            "to that label; on any other node it starts empty"
         )
         keys = pin.keys
         tradeoff = [f"{name}, which reads the data, is pinned too" for name in pin.readers]
@@ -269,10 +290,19 @@ def _propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
             keys = {**keys, **_STOP_FIRST}
             tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
         return Proposal(description, keys, tuple(tradeoff), pin)
+    if unmounted := profile.storage.data.unmounted:
+        path = find_mount_point(profile.storage.data.image, unmounted[0].path)
+        return Proposal(
+            f"back up the data, then restore it into a volume at {path} on a pinned node"
+        )
     if profile.storage.is_volume_missing or profile.storage.unnamed:
         return Proposal("back up the data, then restore it into a named volume on a pinned node")
     if profile.tasks == 1 and profile.may_run_once:
         return Proposal(f"{_IF_SERVER}: pin it to the node that has its data (docker service ps)")
+    if profile.tasks == 1 and profile.quorum:
+        return Proposal(
+            "pin each member to its own node: the one that runs it now (docker service ps)"
+        )
     if profile.tasks == 1:
         return Proposal(
             "other services write to its data too: bring all their data to one node, then pin "
@@ -325,8 +355,11 @@ def _can_pin_together(group: Sequence[Profile], services_losing_data: Sequence[s
     """Return True if services that share data can be pinned to one node without losing any data.
 
     A writer that is pinned already may be on another node. A writer with further data of its own
-    would leave that data behind when it joins the others.
+    would leave that data behind when it joins the others. Servers that have used separate copies of
+    a volume would end up in one directory.
     """
+    if sum(member.storage.is_exclusive for member in group) > 1:
+        return False
     return all(
         member.name in services_losing_data
         and member.tasks == 1
@@ -347,13 +380,16 @@ def _choose_node_pin_label(setup: Setup, group: Sequence[Profile]) -> str:
     to this deployment, whose label must stay, or was copied with the project to start another.
     """
     audit_input, profile = setup.audit_input, group[0]
-    images = {name: service.spec.task.container.image for name, service in setup.profiles.items()}
+    origin = find_origin(audit_input.origins, profile.name)
+    profiles = origin.select(setup.profiles)
+    images = {key: service.spec.task.container.image for key, service in profiles.items()}
     deployment = (
-        [os.path.abspath(source.document.file) for source in audit_input.sources],
+        [os.path.abspath(source.document.file) for source in origin.sources],
         sorted(
             (name, value)
             for name, value in audit_input.scenario.variables.items()
-            if not is_secret(name, value)
+            if name in origin.variables
+            and not is_secret(name, value)
             and not _is_image_version_variable(name, value, images.values())
         ),
     )
@@ -403,52 +439,68 @@ def _find_services_reading_data(
             yield profile.name
 
 
-def _propose_release_fix(setup: Setup, profile: Profile, *, rolls_back: bool) -> Proposal:
-    storage = profile.storage
-    if storage.has_data_mount or storage.is_database or storage.is_volume_missing:
-        if rolls_back:
-            return Proposal(
-                "none that is safe: a rollback may damage the data. Test each release on a copy"
-            )
-        return Proposal(f"none: {_NO_OVERLAP}")
+def _propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> Proposal:
+    """Return update settings that contain a broken release, or make a good release seamless."""
+    needs_own_node = bool(get_max_tasks_per_node(profile.spec)) or profile.uses_host_network
+    can_overlap = not (
+        profile.may_hold_state or needs_own_node or _is_capacity_unknown(setup, profile)
+    )
+    proposal = _build_update_settings(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
+    if proposal.needs_capacity and is_broken:
+        fallback = _build_update_settings(setup, profile, is_broken=True, can_overlap=False)
+        return replace(proposal, fallback=fallback if fallback.keys else None)
+    if proposal.keys:
+        return proposal
+    if is_broken and profile.storage.has_versioned_data:
+        return Proposal(NO_ROLLBACK, is_limitation=True)
+    if profile.tasks == 1 and not can_overlap:
+        if needs_own_node or profile.storage.has_data_mount or profile.storage.is_store:
+            return Proposal("the old task must stop before the new one starts", is_limitation=True)
+        condition = _IF_STATELESS if profile.may_hold_state else _IF_CAPACITY
+        return Proposal(f"a health check and order: start-first, {condition}")
+    return Proposal("none found; see docs/how-to/deploy.md for other possible causes")
+
+
+def _build_update_settings(
+    setup: Setup, profile: Profile, *, is_broken: bool, can_overlap: bool
+) -> Proposal:
+    """Return the safe update settings that a service lacks; `keys` is empty if there are none."""
     update = profile.spec.update or UpdateConfig(parallelism=1)
     keys: dict[tuple[str, ...], Any] = {}
     parts, tradeoff = [], []
-    is_capacity_unknown = _is_capacity_unknown(setup, profile)
-    needs_own_node = bool(get_max_tasks_per_node(profile.spec)) or _uses_host_network(profile)
-    can_overlap = not (profile.may_hold_state or needs_own_node or is_capacity_unknown)
+
+    def set_update_key(key: str, value: str | int) -> None:
+        keys[*_UPDATE, key] = value
+        parts.append(f"{key}: {value}")
+
     # Adding a health check replaces the tasks, which empties a store without a volume.
-    check_helps = (can_overlap or rolls_back or profile.tasks > 1) and _is_data_safe_during_restart(
-        setup, profile, gets_pin=False
-    )
-    if not profile.has_health_check and profile.route and check_helps:
+    can_restart = _is_data_safe_during_restart(setup, profile, gets_pin=False)
+    has_spare_task = can_overlap or profile.tasks > 1
+    check_helps = has_spare_task or is_broken
+    if not profile.has_health_check and profile.route and check_helps and can_restart:
         keys |= {_TEST: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
         keys["healthcheck", "start_period"] = "60s"
         parts.append("a health check")
     if can_overlap and update.order != UpdateOrder.START_FIRST:
-        keys[*_UPDATE, "order"] = "start-first"
-        parts.append("order: start-first")
+        set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
     elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
-        keys[*_UPDATE, "parallelism"] = 1
-        parts.append("parallelism: 1")
-    if rolls_back and update.failure_action != FailureAction.ROLLBACK:
-        keys[*_UPDATE, "failure_action"] = "rollback"
-        parts.append("failure_action: rollback")
-    if rolls_back and (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
-        keys[*_UPDATE, "monitor"] = format_duration(2 * BROKEN_RELEASE_LIFETIME)
-        parts.append(f"monitor: {format_duration(2 * BROKEN_RELEASE_LIFETIME)}")
-    if not rolls_back and profile.is_polled and (label := _get_virtual_ip_label(profile)):
+        set_update_key("parallelism", 1)
+    if is_broken:
+        if not profile.storage.has_versioned_data:
+            if update.failure_action != FailureAction.ROLLBACK:
+                set_update_key("failure_action", "rollback")
+        elif update.failure_action == FailureAction.CONTINUE:
+            set_update_key("failure_action", "pause")
+        if (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
+            set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
+        if update.max_failure_ratio:
+            set_update_key("max_failure_ratio", 0)
+    elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(profile)):
         keys["deploy", "labels", label] = "true"
         parts.append(f"the label {label}")
         tradeoff.append("load balancing moves from Traefik to Swarm")
-    if keys:
-        return Proposal(", ".join(parts), keys, tuple(tradeoff))
-    if profile.may_hold_state and profile.tasks == 1:
-        return Proposal(_IF_STATELESS)
-    if is_capacity_unknown and update.order != UpdateOrder.START_FIRST and profile.tasks == 1:
-        return Proposal(f"a health check and order: start-first, {_IF_CAPACITY}")
-    return Proposal("none found; see docs/how-to/deploy.md for other possible causes")
+    return Proposal(", ".join(parts), keys, tuple(tradeoff))
 
 
 def _get_virtual_ip_label(profile: Profile) -> str:
@@ -488,49 +540,48 @@ class Changes:
     @property
     def complete(self) -> dict[str, Json]:
         """The automatic and manual changes merged, by service."""
-        return _deep_merge(self.override, self.by_hand)
+        return deep_merge(self.override, self.by_hand)
 
 
-def combine_proposals(chosen: Iterable[tuple[str, Proposal]], version: str | None) -> Changes:
-    """Combine (service, proposal) pairs into changes for a stack of this Compose `version`."""
+def combine_proposals(
+    chosen: Iterable[tuple[str, Proposal]],
+    version: str | None,
+    origins: Sequence[StackOrigin] = (),
+) -> Changes:
+    """Combine (service, proposal) pairs into changes for a stack of this Compose `version`.
+
+    For several stacks, `version` is the oldest one, and `origins` have the version of each.
+    """
     override: Json = {}
     by_hand: Json = {}
-    needed = minor = _parse_minor_version(version)
+    needed = 0
     pins: dict[Pin, None] = {}
     for service, proposal in chosen:
+        minor = parse_minor_version(find_origin(origins, service).version if origins else version)
         for path, value in proposal.keys.items():
             since = _INTRODUCED_IN.get(path[-1], 0)
-            needed = max(needed, since)
+            if since > minor:
+                needed = max(needed, since)
             nested = _build_nested_dict((service, *path), value)
             if since > minor or (path[0] == "healthcheck" and _TEST in proposal.keys):
-                by_hand = _deep_merge(by_hand, nested)
+                by_hand = deep_merge(by_hand, nested)
             else:
-                override = _deep_merge(override, nested)
+                override = deep_merge(override, nested)
         if proposal.pin is not None:
             pins[proposal.pin] = None
             for reader, (path, value) in product(proposal.pin.readers, proposal.pin.keys.items()):
-                override = _deep_merge(override, _build_nested_dict((reader, *path), value))
-    return Changes(override, by_hand, f"3.{needed}" if needed > minor else version, tuple(pins))
-
-
-def _parse_minor_version(version: str | None) -> int:
-    """Return the minor number of a Compose file version.
-
-    A plain `3` means 3.0, as in older Docker clients.
-    """
-    if version is None:
-        return max(_INTRODUCED_IN.values())
-    minor = version.partition(".")[2]
-    return int(minor) if minor.isdecimal() else 0
+                override = deep_merge(override, _build_nested_dict((reader, *path), value))
+    return Changes(override, by_hand, f"3.{needed}" if needed else version, tuple(pins))
 
 
 def _build_nested_dict(path: Sequence[str], value: Any) -> Json:
     return {path[0]: _build_nested_dict(path[1:], value) if path[1:] else value}
 
 
-def _deep_merge(base: Mapping[str, Any], override: Mapping[str, Any]) -> Json:
+def deep_merge(base: Mapping[str, Any], override: Mapping[str, Any]) -> Json:
+    """Return `base` with the keys of `override`, merging the mappings that both have."""
     result = dict(base)
     for key, value in override.items():
         is_nested = isinstance(value, Mapping) and key in result
-        result[key] = _deep_merge(result[key], value) if is_nested else value
+        result[key] = deep_merge(result[key], value) if is_nested else value
     return result

@@ -12,7 +12,12 @@ import re
 from simswarm.scenario.inference import ONE_SHOT, find_service_references
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import MINUTE
-from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
+from simswarm.swarm.model.specs import (
+    ContainerSpec,
+    RestartCondition,
+    RestartPolicy,
+    get_desired_task_count,
+)
 from simswarm.worlds.sim.machine.known_images import load_known_images
 
 _PERIODIC = 10 * MINUTE
@@ -32,6 +37,25 @@ _ONE_OFF_FLAGS = re.compile(
     r"|nginx -t"
 )
 """Command-line flags that make a server program perform a single action and exit."""
+
+_ONE_OFF_COMMAND = re.compile(
+    r"(^|[\s/])(loaddata|dumpdata|collectstatic|createsuperuser|certonly|pg_dump(all)?|pg_restore"
+    r"|mysqldump|mongo(dump|restore|import)|(alembic|db) upgrade|(db|doctrine):[\w:]+"
+    r"|(import|restore|load)([_-](data|fixtures|db))?(\.(py|sh|js|rb|php))?)([\s;\"']|$)"
+)
+"""Programs and subcommands that are known to exit when their work is done."""
+_LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
+
+
+def runs_one_off_command(container: ContainerSpec) -> bool:
+    """Return True if a container's last command is known to do its work once, and exit."""
+    script = " ".join((*container.command, *container.args)).strip("; \n")
+    command = re.split(r"&&|[;\n]", script)[-1]
+    if _LOOP.search(script) or _SERVER_COMMAND.search(command):
+        return False
+    # The value of a flag, as in `consume --queue import`, doesn't name the program.
+    program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
+    return _ONE_OFF_COMMAND.search(program) is not None
 
 
 def runs_server_command(service: KnownService) -> bool:
@@ -80,18 +104,19 @@ def may_run_once(
     is_limited = restart.condition != RestartCondition.ANY or restart.max_attempts > 0
     if not is_limited and not _is_periodic(restart):
         return False
-    if ONE_SHOT.search(service.name):
+    if ONE_SHOT.search(service.short_name):
         return True
     # `depends_on` is no evidence: it is also how a server waits for its migration.
     is_called = any(
-        service in services.find_by_name_or_alias(mention.host)
+        service in services.find_meant_by_caller(mention.host, caller)
         for caller in services
         if caller is not service
         for mention in find_service_references(caller.spec, services)
     )
     if runs_server_command(service):
         has_health_check = health is not None and not health.is_off
-        return not (is_exposed or is_called or has_server_image or has_health_check)
+        has_replicas = (get_desired_task_count(service.spec.mode) or 0) > 1
+        return not (is_exposed or is_called or has_server_image or has_health_check or has_replicas)
     container = service.spec.task.container
     command = " ".join((*container.command, *container.args))
     if (
@@ -114,7 +139,9 @@ def infer_short_lived_reason(service: KnownService) -> str | None:
         return "seems to be a periodic job"
     if restart.condition == RestartCondition.ANY:
         return None
-    words = " ".join((service.name, *(() if container.health else container.args)))
+    if runs_one_off_command(container):
+        return "seems to run once"
+    words = " ".join((service.short_name, *(() if container.health else container.args)))
     is_never_restarted = restart.condition == RestartCondition.NONE and container.health is None
     return "seems to run once" if is_never_restarted or ONE_SHOT.search(words) else None
 

@@ -12,6 +12,7 @@ from simswarm.analysis.audit.evidence import (
     Fault,
     find_pending_reason,
 )
+from simswarm.analysis.audit.oom_kills import OomKill, list_oom_kills
 from simswarm.analysis.work_limit import check_work_limit, describe_time_limit
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
@@ -29,6 +30,8 @@ from simswarm.swarm.model.objects import TaskState, UpdateState
 
 FAULT = "fault"
 """The id of an experiment's main event."""
+SUSPICION = "suspicion"
+"""The name of an expectation that has to fail for its experiment to be complete."""
 STEP: Duration = SECOND
 SETTLE_TIME: Duration = 6 * SECOND
 """The time without container changes after which an experiment on a healthy swarm ends."""
@@ -81,6 +84,10 @@ class Effect:
     is_failing: bool
     """True if requests still fail at the end."""
     has_lost_data: bool
+    rivals: tuple[str, ...]
+    """The services whose servers used this service's data directory concurrently. They include the
+    service itself if two of its own tasks did.
+    """
     peak_tasks: int
     """The peak number of containers that ran concurrently."""
     shortage: str
@@ -116,6 +123,9 @@ class Observation:
     """False if the fault did not take effect or the run hit a limit. The final state then allows no
     conclusion about the stack.
     """
+    refusal: str = ""
+    """Docker's error message if it has refused to deploy a stack."""
+    oom_kills: tuple[OomKill, ...] = ()
 
 
 def observe(job: Job) -> Observation:
@@ -126,7 +136,9 @@ def observe(job: Job) -> Observation:
     """
     scenario = load_locked(job.scenario)
     for attempt in range(_ATTEMPTS if scenario.traffic else 1):
-        runner = ScenarioRunner(scenario, seed=scenario.seed + attempt, digest=False)
+        runner = ScenarioRunner(
+            scenario, seed=scenario.seed + attempt, digest=False, checks_invariants=False
+        )
         observer = _Observer(job, runner)
         observer.run()
         if not runner.begin_failure or not observer.is_conclusive:
@@ -150,6 +162,8 @@ class _Observer:
         self._most_tasks = Counter[str]()
         self._evidence = Evidence(job.fault, self._view)
         self._incomplete_reason = ""
+        self._oom_kills_at_start = 0
+        self._first_oom_kill_at: Instant | None = None
         self.is_conclusive = True
 
     def run(self) -> None:
@@ -161,6 +175,7 @@ class _Observer:
         if runner.begin_failure:
             self._incomplete_reason = runner.begin_failure
             return
+        self._oom_kills_at_start = len(self._view.truth.oom_kills)
         try:
             self._run_until_stable()
             gap = self._find_failed_event() or self._evidence.find_missing_effect()
@@ -203,6 +218,8 @@ class _Observer:
             self._most_tasks |= Counter(
                 container.service for container in view.truth.containers.values()
             )
+            if fault_at is not None and self._has_seen_oom_kills(now):
+                return
             patches = runner.simulation.actions.patches
             if patches.failures:
                 self._incomplete_reason = patches.failures[0]
@@ -216,6 +233,17 @@ class _Observer:
                 updated_at = now
             if self._is_finished(now - changed_at, now - updated_at):
                 return
+
+    def _has_seen_oom_kills(self, now: Instant) -> bool:
+        """Return True if the OOM kills that follow the fault have had time to show their victims.
+
+        Tasks that are killed again and again would keep the swarm from ever becoming stable.
+        """
+        if self._first_oom_kill_at is None:
+            if len(self._view.truth.oom_kills) > self._oom_kills_at_start:
+                self._first_oom_kill_at = now
+            return False
+        return now >= self._first_oom_kill_at + CRASH_LOOP_TIME
 
     def _get_container_states(self) -> list[tuple[str, bool, bool]]:
         containers = self._view.truth.containers.values()
@@ -233,6 +261,8 @@ class _Observer:
             return unchanged >= (
                 SETTLE_TIME_WITH_TRAFFIC if self._runner.scenario.traffic else SETTLE_TIME
             )
+        if self._view.action_results.not_deployed:
+            return True  # A refused deploy may not have created the observed services.
         services = [self._view.committed.services_by_name[name] for name in self._job.services]
         start = max(
             estimate_restart_time(self._runner.world, facts.service.spec) for facts in services
@@ -271,11 +301,16 @@ class _Observer:
         requests = view.requests.log("customers")
         if requests.failed((None, fault_at - SECOND)):
             self._incomplete_reason = "requests failed before the fault was injected"
+        oom_kills = list_oom_kills(view.truth.oom_kills)
+        if oom_kills or (SUSPICION in outcomes and outcomes[SUSPICION].verdict == "fail"):
+            self._incomplete_reason = ""  # The experiment has found what it was looking for.
+        elif SUSPICION in outcomes:
+            self._incomplete_reason = self._incomplete_reason or "the expected failure didn't occur"
         seconds_each = sum(flow.rate.interval for flow in runner.scenario.traffic) / SECOND
-        without_data = {
-            checker.check.service
+        data_checkers = {
+            checker.check.service: checker
             for checker in runner.simulation.expectations.checkers
-            if isinstance(checker, DataKeptChecker) and checker.losses
+            if isinstance(checker, DataKeptChecker)
         }
         effects = {}
         for name in () if missing else self._job.services:
@@ -287,7 +322,8 @@ class _Observer:
                 failing=requests.failed(WHOLE_RUN) * seconds_each,
                 is_failing=requests.failed((runner.end - CRASH_LOOP_TIME, None)) > 0
                 and self._has_broken_task(),
-                has_lost_data=name in without_data,
+                has_lost_data=name in data_checkers and bool(data_checkers[name].losses),
+                rivals=tuple(sorted(data_checkers[name].rivals)) if name in data_checkers else (),
                 peak_tasks=self._most_tasks[name],
                 shortage=short[name][1] if name in short else unready.get(name, ""),
                 pending=find_pending_reason(view, name),
@@ -307,4 +343,6 @@ class _Observer:
             has_begun=not runner.begin_failure,
             incomplete_reason=self._incomplete_reason,
             is_conclusive=self.is_conclusive,
+            refusal=next(iter(view.action_results.not_deployed.values()), ""),
+            oom_kills=oom_kills,
         )

@@ -16,6 +16,7 @@ from simswarm.analysis.audit.lifetime import (
     may_run_once,
     runs_server_command,
 )
+from simswarm.analysis.audit.quorums import find_quorums
 from simswarm.analysis.audit.storage import Storage, infer_storage
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
@@ -24,13 +25,11 @@ from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.inference import (
     InferenceResult,
     find_flow_targets,
-    find_service_references,
     infer_applications,
-    strip_digits,
 )
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.model import Flow
-from simswarm.scenario.model.applications import Application, Quorum
+from simswarm.scenario.model.applications import Application
 from simswarm.scenario.services import KnownService, Services
 from simswarm.scenario.traefik.backends import Discovered
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
@@ -81,6 +80,8 @@ class Profile:
     """The services that form a quorum with this service, including itself; empty if there is none.
     """
     has_health_check: bool
+    is_image_inspected: bool
+    """True if the image's volumes and health check were read from the local engine."""
     is_start_time_known: bool
     has_proxy_labels: bool
 
@@ -109,6 +110,27 @@ class Profile:
     def is_pinned_by_name(self) -> bool:
         """True if a constraint names one node, so that no assumption about labels is needed."""
         return any(map(_NAMES_NODE.search, self.spec.task.placement.constraints))
+
+    @property
+    def uses_host_network(self) -> bool:
+        """True if the service is attached to the host network.
+
+        Two of its tasks on one node would then compete for a port, unnoticed by the scheduler.
+        """
+        return any(network.target == "host" for network in self.spec.task.networks)
+
+    @property
+    def is_bound_to_node_address(self) -> bool:
+        """True if clients reach a task only at the address of the node that runs it."""
+        ports = self.spec.endpoint.ports if self.spec.endpoint else ()
+        return self.uses_host_network or any(port.mode == "host" for port in ports)
+
+    @property
+    def starts_quickly(self) -> bool:
+        """True for a well-known server that has no data to load, such as a proxy or a cache."""
+        storage = self.storage
+        is_cache = storage.data.image.in_memory_command is not None and not storage.has_data_mount
+        return storage.has_stateless_image or is_cache
 
     @property
     def restart(self) -> RestartPolicy:
@@ -143,7 +165,7 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
             reasons[service.name] = "a job"
         elif service.spec.mode == Replicated(0):
             reasons[service.name] = "0 replicas"
-        elif service.name in (audit_input.settings.one_shot or ()):
+        elif audit_input.is_declared_one_shot(service.name):
             reasons[service.name] = "audit.one_shot"
         elif exit is not None and exit.after != "never" and exit.code == 0:
             reasons[service.name] = "its image exits"
@@ -152,10 +174,10 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
 
 def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
     """Return the services without data that appear to be one-off or periodic jobs, with reasons."""
-    if audit_input.settings.one_shot is not None:
-        return {}
     services, reasons = Services(audit_input.scenario), {}
     for name, profile in build_profiles(audit_input).items():
+        if audit_input.is_declared_one_shot(name) is not None:
+            continue
         service = services.by_name[name]
         has_data = _has_persistent_data(audit_input, service, profile.storage)
         if profile.route is None and not has_data and (reason := infer_short_lived_reason(service)):
@@ -224,7 +246,7 @@ def find_oversized_services(audit_input: AuditInput) -> dict[str, str]:
 def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
     scenario, services = audit_input.scenario, Services(audit_input.scenario)
-    routes, quorums = _find_routes(audit_input, services), _find_quorums(audit_input, services)
+    routes, quorums = _find_routes(audit_input, services), find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
     nodes = [node for node in build_scheduler_nodes(scenario.cluster) if node.name not in absent]
     by_name = {}
@@ -236,7 +258,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         storage = infer_storage(service, scenario)
         is_in_front = bool(service.ports) or _has_proxy_labels(service) or _is_proxied(route)
         is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
-        runs_once = audit_input.settings.one_shot is None and may_run_once(
+        runs_once = audit_input.is_declared_one_shot(spec.name) is None and may_run_once(
             service,
             services,
             is_exposed=is_in_front,
@@ -256,6 +278,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             may_run_once=runs_once,
             quorum=quorums.get(spec.name, ()),
             has_health_check=image.healthy is not None if health is None else not health.is_off,
+            is_image_inspected=audit_input.inspected_images.get(container.image, False),
             is_start_time_known=image.listen is not None,
             has_proxy_labels=_has_proxy_labels(service),
         )
@@ -264,7 +287,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
 
 def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:
     """Return True if the stack shows that tasks of a service can run side by side."""
-    if storage.is_writable or storage.is_store or not is_exposed:
+    if storage.is_writable or storage.is_store or _is_named_after_store(service) or not is_exposed:
         return False
     if (get_desired_task_count(service.spec.mode) or 1) > 1:
         return True
@@ -272,55 +295,14 @@ def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) 
     return storage.has_stateless_image and runs_server_command(service) and not storage.read
 
 
+def _is_named_after_store(service: KnownService) -> bool:
+    """Return True if a word of the image's name is a program with state, as in `etcd-swarm`."""
+    words = re.split("[-_]", proxies.image_name(service))
+    return any(find_known_image(word).holds not in (None, "nothing") for word in words)
+
+
 def _has_tool_image(service: KnownService) -> bool:
     return find_known_image(service.spec.task.container.image).is_tool
-
-
-def _has_quorum_image(service: KnownService) -> bool:
-    return find_known_image(service.spec.task.container.image).has_quorum
-
-
-def _find_quorums(audit_input: AuditInput, services: Services) -> dict[str, tuple[str, ...]]:
-    """Return the members of each service's quorum, declared or inferred for known software."""
-    applications = infer_applications(audit_input.scenario).applications
-    quorums: dict[str, tuple[str, ...]] = {}
-    for service in services:
-        match audit_input.scenario.applications.get(service.name, Application()).state:
-            case "none":
-                continue
-            case "quorum":
-                quorums[service.name] = (service.name,)
-            case _ if isinstance(
-                state := applications.get(service.name, Application()).state, Quorum
-            ):
-                quorums[service.name] = tuple(sorted(state.quorum))
-            case _ if _has_quorum_image(service) or _has_peer_references(service, services):
-                peers = _find_numbered_peers(service, services)
-                if sum(get_desired_task_count(peer.spec.mode) or 0 for peer in peers) >= 3:
-                    quorums[service.name] = tuple(peer.name for peer in peers)
-    return {
-        name: members
-        for name, members in quorums.items()
-        if all(quorums.get(member) == members for member in members)
-    }
-
-
-def _find_numbered_peers(service: KnownService, services: Services) -> list[KnownService]:
-    """Return the services with the same image whose names differ only in a number (zk1, zk2)."""
-    kind = strip_digits(service.name), proxies.image_name(service)
-    return [
-        other for other in services if (strip_digits(other.name), proxies.image_name(other)) == kind
-    ]
-
-
-def _has_peer_references(service: KnownService, services: Services) -> bool:
-    named = {
-        other
-        for host in find_service_references(service.spec, services)
-        for other in services.find_by_name_or_alias(host.host)
-    }
-    peers = set(_find_numbered_peers(service, services)) - {service}
-    return bool(peers) and peers <= named
 
 
 # ── client request routes ────────────────────────────────────────────────────────────────────

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from simswarm.analysis.audit.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.checks.context import Observations
 from simswarm.analysis.audit.checks.weakness import (
     INDEFINITE,
-    SEVERITIES,
-    Severity,
     compute_downtime,
 )
 from simswarm.analysis.audit.experiments import Crash, Experiment, Patch, Release, Setup
 from simswarm.analysis.audit.findings import Finding
 from simswarm.analysis.audit.fixes import Changes
+from simswarm.analysis.audit.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.stack_origin import StackOrigin, find_origin
 from simswarm.analysis.audit.storage import format_directory
 from simswarm.runner.results.result import Json
-from simswarm.scenario.assumptions import merge_assumption_lines
+from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.swarm.base.words import plural
 
 COLUMNS = ("node failure", "maintenance", "deploy", "broken release")
@@ -65,16 +66,13 @@ class Entry:
     """The user's reason for accepting the finding, or an empty string if it is not accepted."""
     is_new: bool
     """False if the stack given with `--against` has the same finding, at least as severe."""
+    is_actionable: bool
+    """False if no safe change to the stack file removes the finding. `advice` then says why."""
 
     @property
     def file_name(self) -> str:
         """The file name of the scenario that reproduces the finding."""
         return "-".join(filter(None, self.finding.key)) + ".yaml"
-
-    def fails(self, limit: Severity) -> bool:
-        """Return True if the finding is new, not accepted, and at least as severe as `limit`."""
-        is_bad = SEVERITIES.index(self.finding.severity) <= SEVERITIES.index(limit)
-        return is_bad and self.is_new and not self.accepted
 
 
 @dataclass(frozen=True, repr=False)
@@ -85,17 +83,27 @@ class Report:
     profiles: Mapping[str, Profile]
     entries: tuple[Entry, ...]
     """The findings with their fixes, worst first."""
-    assumptions: tuple[str, ...]
+    input_assumptions: tuple[str, ...]
+    """What the audit had to assume about this stack and its cluster."""
+    routine_assumptions: tuple[str, ...]
+    """What nearly every audit assumes: that external objects exist, and how programs behave."""
     unchecked: tuple[str, ...]
     """The services and experiments without a result, each with the reason."""
     effects: Mapping[str, Mapping[str, Cell]]
     """The worst effect on each service, by service name and then by entry of `COLUMNS`."""
     changes: Changes
     """The combined changes of all fixes."""
-    version: str | None
-    """The stack's `version`."""
+    origins: Sequence[StackOrigin]
+    """The audited stacks."""
     runs: int
     is_interrupted: bool
+    caveats: tuple[str, ...] = ()
+    """The assumptions on which the verdict depends most. They are shown next to the verdict."""
+
+    @property
+    def assumptions(self) -> tuple[str, ...]:
+        """All assumptions of the audit."""
+        return (*self.caveats, *self.input_assumptions, *self.routine_assumptions)
 
     @property
     def findings(self) -> list[Finding]:
@@ -103,21 +111,7 @@ class Report:
         return [entry.finding for entry in self.entries]
 
     def __repr__(self) -> str:
-        return f"<Audit of {self.name}: {self.counts()}>"
-
-    def counts(self) -> str:
-        """Return the number of findings by severity, such as `1 data loss, 3 outages, 1 blip`."""
-        severities = [entry.finding.severity for entry in self.entries if not entry.accepted]
-        nouns = {"data": ("data loss", "data losses")}
-        parts = [
-            plural(severities.count(severity), *nouns.get(severity, (severity, "")))
-            for severity in SEVERITIES
-            if severity in severities
-        ]
-        if accepted := len(self.entries) - len(severities):
-            parts.append(f"{accepted} accepted")
-        unchecked = [f"{len(self.unchecked)} not checked"] if self.unchecked else []
-        return ", ".join((*(parts or ["no findings"]), *unchecked))
+        return f"<Audit of {self.name}: {plural(len(self.entries), 'finding')}>"
 
     def to_json(self, folder: Path | None = Path()) -> Json:
         """Return the report as a dictionary in the format described in `docs/how-to/audit.md`.
@@ -144,18 +138,19 @@ class Report:
             "seconds": round(finding.seconds, 1) if 0 < finding.seconds < INDEFINITE else None,
             "assumptions": list(finding.assumptions),
             "scenario": None if folder is None else str(folder / entry.file_name),
-            "fix": None if entry.fix is None else self._fix_to_json(entry.fix),
+            "fix": None if entry.fix is None else self._fix_to_json(entry.fix, finding.service),
             "advice": entry.advice or None,
             "accepted": entry.accepted or None,
             "new": entry.is_new,
+            "actionable": entry.is_actionable,
         }
 
-    def _fix_to_json(self, fix: Fix) -> Json:
-        changes = fix.changes
+    def _fix_to_json(self, fix: Fix, service: str | None) -> Json:
+        changes, origin = fix.changes, find_origin(self.origins, service)
         return {
             "text": fix.description,
-            "override": _build_stack_file(changes.override, self.version),
-            "by_hand": _build_stack_file(changes.by_hand, changes.version)
+            "override": _build_stack_file(origin.select(changes.override), origin.version),
+            "by_hand": _build_stack_file(origin.select(changes.by_hand), changes.version)
             if changes.by_hand
             else None,
             "labels": [pin.label for pin in changes.pins],
@@ -173,17 +168,24 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
     """Return for each service the worst effect of each kind of experiment."""
     table: dict[str, dict[str, Cell]] = {name: {} for name in setup.profiles}
     for experiment, observation in observations.items():
-        column = _get_report_column(experiment)
+        column = get_report_column(experiment)
         for name, effect in (
             observation.services.items() if column and not observation.incomplete_reason else ()
         ):
             worst = table[name].get(column, Cell(0, False))
             has_lost_data = worst.has_lost_data or effect.has_lost_data
+            if isinstance(experiment, Release):
+                # Any release may move a task, even if the scheduler didn't in this one.
+                relocated = observations.get(Release(name, "relocated"))
+                moved = relocated.services.get(name) if relocated else None
+                has_lost_data |= moved is not None and moved.has_lost_data
             table[name][column] = Cell(max(worst.seconds, compute_downtime(effect)), has_lost_data)
-    return table
+    unchecked = setup.audit_input.missing.unchecked_services
+    return {name: cells for name, cells in table.items() if name not in unchecked}
 
 
-def _get_report_column(experiment: Experiment) -> str:
+def get_report_column(experiment: Experiment) -> str:
+    """Return the entry of `COLUMNS` that shows an experiment, or "" if the table omits it."""
     match experiment:
         case Crash(domain=None):
             return COLUMNS[0]
@@ -196,22 +198,45 @@ def _get_report_column(experiment: Experiment) -> str:
     return ""
 
 
-def list_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
-    """Yield the audit's assumptions, each with the setting that overrides it."""
-    audit_input, profiles = setup.audit_input, setup.profiles.values()
+def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
+    """Yield the assumptions about the stack and its cluster."""
+    audit_input = setup.audit_input
     cluster = audit_input.scenario.cluster
-    if not audit_input.is_cluster_known:
-        size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
-        yield (
-            f"{size} with enough capacity for the stack; "
-            "to audit your own cluster, pass --on or --from-swarm"
-        )
-    yield from merge_assumption_lines(map(str, audit_input.assumptions))
+    size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
+    if audit_input.cluster_knowledge is ClusterKnowledge.NONE:
+        yield f"{size} that fit the stack (to change: --nodes, --on, --from-swarm)"
+    elif audit_input.cluster_knowledge is ClusterKnowledge.NODE_COUNT:
+        yield f"{size} that fit the stack (for real sizes and labels: --on, --from-swarm)"
+    if names := [
+        f"{origin.name}={origin.files[0]}" for origin in audit_input.origins if origin.name
+    ]:
+        yield f"the stacks are deployed under these names (NAME=FILE): {' '.join(names)}"
+    yield from audit_input.missing.list_assumptions()
+    if absent := [name for name, found in audit_input.inspected_images.items() if not found]:
+        yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
+    settings = (setting for setting in audit_input.assumptions if not _is_external_object(setting))
+    yield from merge_assumption_lines(map(str, settings))
+    # A partition's finding names this assumption too, but without a finding it decides a PASS.
+    if shared := [name for name, profile in setup.profiles.items() if profile.storage.seems_shared]:
+        yield f"the directories of {', '.join(shared)} are shared, as their names suggest"
+    if excluded:
+        listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
+        yield f"excluded as not long-running: {listed}"
+
+
+def _is_external_object(assumption: Assumption) -> bool:
+    return assumption.key.startswith("cluster.existing.")
+
+
+def list_routine_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
+    audit_input, profiles = setup.audit_input, setup.profiles.values()
+    yield from map(str, filter(_is_external_object, audit_input.assumptions))
     if not all(profile.is_start_time_known for profile in profiles):
         yield "a server listens 2 s after its start (images.IMAGE.listen)"
     if unreached := [profile.name for profile in profiles if profile.route is None]:
         names = ", ".join(unreached)
-        yield f"ranked last, since no call to them was found: {names} (applications.SERVICE.calls)"
+        yield f"ranked last, since no request reaches them: {names} (applications.SERVICE.calls)"
     if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
         yield (
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
@@ -221,12 +246,10 @@ def list_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]
         profile.name for profile in profiles if profile.route and profile.route.is_idealized
     ]:
         yield (
-            f"the proxy reaches {', '.join(idealized)}, although its labels or networks don't "
-            "ensure that: see `simswarm check`"
+            f"during releases the proxy reaches {', '.join(idealized)}, although its labels or "
+            "networks don't ensure that: see `simswarm check`"
         )
-    if excluded:
-        listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
-        yield f"excluded as not long-running: {listed}"
+    yield from list_memory_assumptions(audit_input)
     for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
         if not any(name in audit_input.scenario.applications for name in members):
             yield f"{', '.join(members)}: a majority must run (applications.SERVICE.state)"

@@ -12,9 +12,14 @@ from typing import Literal, NamedTuple
 from simswarm.scenario.data_locations import Location, is_inside, locate_mount
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.mount_contents import classify_mount
 from simswarm.scenario.service_data import ServiceData, find_service_data
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.specs import Mount
+
+_APPEND_ONLY = re.compile(r"""--appendonly\s+["']?yes""")
+"""The flag with which Redis is told to keep every write, and so is more than a cache."""
 
 
 class Data(NamedTuple):
@@ -60,6 +65,15 @@ class Storage(NamedTuple):
         return any(directory.is_exclusive for directory in self.data.persistent)
 
     @property
+    def has_versioned_data(self) -> bool:
+        """True if the service has data that an older version might misread or damage."""
+        if self.is_volume_missing:
+            return True
+        if self.data.image.proxy or self.has_stateless_image or not self.has_data_mount:
+            return False  # A proxy stores only certificates, in formats that don't change.
+        return self.is_store or any(entry.content == "data" for entry in self.data.mounted)
+
+    @property
     def has_stateless_image(self) -> bool:
         """True if the service's image is known to keep no state of its own."""
         return self.data.image.holds == "nothing"
@@ -80,8 +94,13 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
     read: list[Location] = []
     for mount in container.mounts:
         if (location := locate_mount(replace(mount, read_only=False), shared)) is not None:
-            (read if mount.read_only else writable).append(location)
-    mounted = [directory.location for directory in data.mounted]
+            if classify_mount(mount, container) == "system" and not _holds_data(data, mount):
+                continue
+            is_served = data.image.holds == "nothing" and not _holds_data(data, mount)
+            (read if mount.read_only or is_served else writable).append(location)
+    # A cache that writes nothing to disk has no data to lose, even if it has a volume.
+    is_cache = data.is_in_memory and state != "volume"
+    mounted = [] if is_cache else [directory.location for directory in data.mounted]
     local = _list_local_data(mounted)
     uncertain_directories = tuple(
         location.name
@@ -90,9 +109,7 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
         if Data("directory", location.name) not in local
         if not any(is_inside(location.name, root) for root in shared)
     )
-    needs_volume = state == "volume" or (
-        state != "none" and data.runs_server and data.image.holds in ("database", "files")
-    )
+    needs_volume = state == "volume" or (state != "none" and _must_keep_data(service, data))
     return Storage(
         data=data,
         is_database=data.image.holds == "database",
@@ -105,6 +122,19 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
         seems_shared=any(location.is_assumed_shared for location in mounted),
         has_data_mount=bool(mounted),
     )
+
+
+def _holds_data(data: ServiceData, mount: Mount) -> bool:
+    return any(directory.location.mount == mount for directory in data.directories)
+
+
+def _must_keep_data(service: KnownService, data: ServiceData) -> bool:
+    """Return True if a service's program has data whose loss is not acceptable."""
+    if not data.runs_server or "arbiter" in service.name:  # An arbiter only votes.
+        return False
+    container = service.spec.task.container
+    is_persistent = _APPEND_ONLY.search(" ".join((*container.command, *container.args)))
+    return data.image.holds in ("database", "files") or bool(is_persistent and data.unmounted)
 
 
 def _list_local_data(locations: Iterable[Location]) -> tuple[Data, ...]:

@@ -29,6 +29,7 @@ from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.data_changes import find_abandoned_directories
 from simswarm.scenario.loading.assume import apply_assumed_settings
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.load import load_for_plan
@@ -280,9 +281,7 @@ def _describe_changed_storage(
     """Yield a warning for each data directory that a service's new spec doesn't reach."""
     if before.image.holds == "database" and before.unmounted and not before.mounted:
         yield f"{service} starts without its data: it has no volume at {before.unmounted[0].path}"
-    for old in before.persistent:
-        if any(map(old.has_same_files, after.persistent)):
-            continue
+    for old in find_abandoned_directories(before, after):
         name, mount = old.location.name, old.location.mount
         is_replaced = mount is not None and any(
             new.location.name != name and new.location.mount.target == mount.target

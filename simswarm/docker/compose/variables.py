@@ -140,6 +140,36 @@ def find_empty_variables(content: Any, environment: Mapping[str, str]) -> dict[s
     }
 
 
+def list_unset_variables(text: str, environment: Mapping[str, str]) -> list[str]:
+    """Return the variables in a string that have neither a value nor a default."""
+    names = (_get_unset_name(match, environment) for match in _VARIABLE.finditer(text))
+    return [name for name in names if name is not None]
+
+
+def replace_unset_variables(
+    text: str, environment: Mapping[str, str], choose: Callable[[str], str]
+) -> str:
+    """Replace each variable that has neither a value nor a default with `choose(name)`.
+
+    All other variables, and `$$`, are left for `interpolate`.
+    """
+
+    def replace_match(match: re.Match[str]) -> str:
+        name = _get_unset_name(match, environment)
+        if name is not None:
+            return choose(name)
+        # Without braces, the name would run into a replacement that follows it.
+        return f"${{{match['named']}}}" if match["named"] else match[0]
+
+    return _VARIABLE.sub(replace_match, text)
+
+
+def _get_unset_name(match: re.Match[str], environment: Mapping[str, str]) -> str | None:
+    name, operator, _ = _split_variable_reference(match)
+    is_unset = name and "-" not in operator and name not in environment
+    return name if is_unset else None
+
+
 class VariableUse(NamedTuple):
     """A reference to a variable in a stack file."""
 

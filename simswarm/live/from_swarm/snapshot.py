@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from docker.context.config import get_current_context_name
-
 from simswarm.docker.api.object_json import Json
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, get_context_variables
-from simswarm.worlds.live.docker import connect
+from simswarm.worlds.live.docker import connect, get_docker_environment
 
 
 class Snapshot(NamedTuple):
@@ -36,7 +32,7 @@ def read_swarm(context: str | None) -> Snapshot:
     Raises:
         Unavailable: the engine doesn't respond, or isn't a manager.
     """
-    with closing(connect(_get_docker_environment(context))) as client:
+    with closing(connect(get_docker_environment(context))) as client:
         try:
             swarm, nodes, services = client.inspect_swarm(), client.nodes(), client.services()
             networks = {network["Id"]: network for network in client.networks()}
@@ -50,12 +46,6 @@ def read_swarm(context: str | None) -> Snapshot:
             reason = getattr(error, "explanation", None) or error
             raise Unavailable(f"the swarm can't be read: {reason}") from None
     return Snapshot(swarm, nodes, services, *lists, tasks, now)
-
-
-def _get_docker_environment(context: str | None) -> Mapping[str, str]:
-    if context is None and not os.environ.get("DOCKER_HOST"):
-        context = os.environ.get("DOCKER_CONTEXT") or get_current_context_name()
-    return get_context_variables(context or DEFAULT_CONTEXT)
 
 
 def _fetch_predefined_networks(client: Any) -> Json:

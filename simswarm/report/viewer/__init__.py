@@ -4,7 +4,8 @@
     trace ──> raft_trace.py ──┐                                             ├──> page.py, .js, .css
     the lab's nodes ──────────┴──> steps.py ──> protocol.py ────────────────┘
 
-`path_data.py` adds the paths of the tasks (`report/task_path/`) to the data of a run.
+`path_data.py` adds the paths of the tasks (`report/task_path/`) to the data of a run, and
+`node_data.py` the volumes on each node.
 
 The Python code computes the state at each point in time; the script only looks it up and draws it.
 A served page embeds the same script with `build_host_page`, and feeds it from a `RunDataBuilder`.

@@ -10,6 +10,7 @@ const MAX_NEWS = 3; // story lines in the summary of the selected time
 const TIGHT_MEMORY = 0.9; // from this share on, a node's memory usage is highlighted
 const MAX_CHIPS = 160; // task labels on all cards together, or on the card of a selected node
 const MAX_SYMBOLS = 12; // more tasks than this on a tile are counted
+const MAX_VOLUMES = 3; // volumes without a warning that are named on a card
 const MAX_WAITING = 8; // waiting tasks that are listed per reason
 const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
 const NEAR_ROWS = 10;
@@ -196,6 +197,17 @@ function memoryAt(memory, now) {
   const [unit, size, digits] = total >= 2 ** 30 ? ["GiB", 2 ** 30, 1] : ["MiB", 2 ** 20, 0];
   const format = (bytes) => Number((bytes / size).toFixed(digits));
   return { text: `memory ${format(used)} of ${format(total)} ${unit}`, isTight: used >= TIGHT_MEMORY * total };
+}
+
+/** List a node's volumes and directories (from node_data.py), beginning with those in trouble. */
+function storedData(data) {
+  const warned = data.filter(([, warning]) => warning);
+  const others = data.filter(([, warning]) => !warning).map(([name]) => name);
+  const more = others.length > MAX_VOLUMES ? ` and ${others.length - MAX_VOLUMES} more` : "";
+  return [
+    ...warned.map(([name, warning]) => html("p", "stored alarm", `${name.startsWith("/") ? "directory" : "volume"} ${name}: ${warning}`)),
+    others.length > 0 && html("p", "stored muted", `stores ${others.slice(0, MAX_VOLUMES).join(", ")}${more}`),
+  ];
 }
 
 /** Give a card or tile its frame, or hide it. Return true if there is a node to draw. */
@@ -435,7 +447,8 @@ class RunView {
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       node.memory && html("p", node.memory.isTight ? "alarm" : "muted", node.memory.text),
       availability && availability !== "active" && html("b", "badge undecided", availability),
-      this.chips(node.tasks, limit));
+      this.chips(node.tasks, limit),
+      storedData(node.data));
   }
 
   /** Draw a node small, with a symbol for each task. Only texts change, which keeps seeking fast. */

@@ -14,6 +14,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.report.story import describe_disk
 from simswarm.report.viewer.links import FaultyLinks
+from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 
@@ -60,6 +61,7 @@ class NodeView(NamedTuple):
     remark: str = ""
     memory: MemoryView | None = None
     """None unless declared memory has been used on the node."""
+    data: StoredData = ()
 
 
 class TaskView(NamedTuple):
@@ -120,6 +122,7 @@ class Tracks:
         """The start or last health check of each running container, by task."""
         self._awaited_volumes: dict[str, str] = {}
         self._links = FaultyLinks()
+        self._data = NodeData()
         for record in records:
             self.on_record(record)
 
@@ -129,6 +132,8 @@ class Tracks:
         self._on_committed_change(record)
         self._on_task(record)
         self._on_machine_record(record)
+        for node, data in self._data.on_record(record).items():
+            self._update_node(node, data=data)
 
     def _on_committed_change(self, record: TraceRecord) -> None:
         match record.kind:

@@ -52,6 +52,8 @@ class DataKeptChecker(AlwaysChecker):
         """A description of each start without data, and of each lost disk."""
         self._conflicts: dict[tuple[str, str], str] = {}
         """A description of each pair of tasks that have used one directory at the same time."""
+        self.rivals: set[str] = set()
+        """The services of the other tasks in those pairs, which may include this service."""
         application = view.applications.get(self.check.service)
         self._has_no_state = application is not None and application.state == "none"
 
@@ -82,6 +84,8 @@ class DataKeptChecker(AlwaysChecker):
             if self.check.service in (conflict.first.service, conflict.second.service):
                 tasks = conflict.first.task, conflict.second.task
                 self._conflicts.setdefault(tasks, f"{conflict} at {seconds(now)}")
+                is_first = conflict.first.service == self.check.service
+                self.rivals.add((conflict.second if is_first else conflict.first).service)
 
     def _on_task_started(self, task: Task, now: Instant) -> None:
         slot, writer = self.view.committed.slot_name(task), self.view.data.build_writer(task)

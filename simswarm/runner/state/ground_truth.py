@@ -21,6 +21,7 @@ from simswarm.docker.units import strip_image_digest
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.image_names import is_same_image
+from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.worlds.sim.machine.registry import get_initial_image
 
 
@@ -80,6 +81,10 @@ class GroundTruth:
     """Service → the number of its running, healthy containers."""
     serving: Counter[str] = field(default_factory=Counter)
     """Service → the number of its healthy, listening containers that can receive requests."""
+    killed: Counter[str] = field(default_factory=Counter)
+    """Service → the number of its containers that have exited with the code of SIGKILL."""
+    oom_kills: list[TraceRecord] = field(default_factory=list)
+    """The `memory.kill` records of the run."""
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
@@ -203,6 +208,8 @@ class GroundTruth:
                 self._on_container_health_change(record)
             case "engine.listen":
                 self._on_container_listening_change(record)
+            case "memory.kill":
+                self.oom_kills.append(record)
             case "task.unbound":
                 self._on_container_unbound(record)
             case "engine.network":
@@ -244,10 +251,7 @@ class GroundTruth:
             case "process.power":
                 self.booting.pop(record.node, None)
             case "process.restart":
-                self.booting.pop(record.node, None)
-                self.down.pop(record.node, None)
-                self.halted.pop(record.node, None)
-                self._forget_secrets(record.node)
+                self._on_restart(record.node)
             case "disk.fault":
                 self._on_disk_fault(record)
             case "process.pause":
@@ -263,6 +267,12 @@ class GroundTruth:
             case _:
                 return
         self.revision += 1
+
+    def _on_restart(self, node: str) -> None:
+        self.booting.pop(node, None)
+        self.down.pop(node, None)
+        self.halted.pop(node, None)
+        self._forget_secrets(node)
 
     def _on_disk_fault(self, record: TraceRecord) -> None:
         if record.get("corrupt"):
@@ -317,6 +327,8 @@ class GroundTruth:
                 gone = self.containers.pop(key, None)
                 if gone is not None:
                     self._adjust_healthy_container_count(gone, -1)
+                    if record.get("exit_code") == KILLED:
+                        self.killed[gone.service] += 1
 
     def _on_network_record(self, record: TraceRecord) -> None:
         copies = self.network_copies.setdefault(record.node, {})

@@ -164,6 +164,7 @@ _SERVICE: dict[str, Compute] = {
     "tasks": _count_live_tasks,
     "pending": lambda view, service: service.pending,
     "failed": _count_failed_tasks,
+    "killed": lambda view, service: view.truth.killed[service.name],
     "last_error": _get_last_task_error,
     "updating": lambda view, service: service.updating,
     "update_state": lambda view, service: format_update_state(service.update),

@@ -28,7 +28,9 @@ from simswarm.worlds.sim.world import World
 class ClusterView:
     """The state of a cluster that conditions and expectations can refer to."""
 
-    def __init__(self, world: World, first_managers: tuple[str, ...], monitor: Monitor) -> None:
+    def __init__(
+        self, world: World, first_managers: tuple[str, ...], monitor: Monitor | None
+    ) -> None:
         """Create an empty view. `first_managers` are the managers that initially form the swarm."""
         self._world = world
         self._first_managers = first_managers
@@ -77,6 +79,7 @@ class ClusterView:
     @property
     def committed_lost(self) -> int:
         """Number of committed log entries that were found to be lost."""
+        assert self._monitor is not None, "only the invariants find lost entries"
         return self._monitor.committed_lost
 
     def gossip_tables(self, name: str) -> NodeNetworks | None:

@@ -30,6 +30,7 @@ SERVICE: dict[str, Variable] = {
     "tasks": Variable(6, "tasks that have not ended"),
     "pending": Variable(0, "number of tasks waiting to be scheduled"),
     "failed": Variable(0, "tasks in the history that failed or were rejected"),
+    "killed": Variable(0, "containers that have exited with 137 (SIGKILL) so far"),
     "last_error": Variable("", "error message of the newest task with an error"),
     "updating": Variable(False, "an update or a rollback is in progress"),
     "update_state": Variable("completed", "state of the last update; empty if there is none"),

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
+from simswarm.scenario.host_names import Mention
 from simswarm.scenario.inference import (
     InferenceResult,
     find_flow_targets,
@@ -19,8 +20,11 @@ from simswarm.scenario.inference import (
     infer_applications,
 )
 from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
+from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.reachability import find_unreachable_hosts
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.sim.traffic.requests import BY_PORT
@@ -83,6 +87,28 @@ def lint_applications(reading: Reading) -> Iterator[Problem]:
     )
     yield from (_to_problem(reading, finding) for finding in findings)
     yield from _find_unresolvable_hosts(reading, inferred, services)
+
+
+def lint_unreachable_hosts(stack: LoadedStack) -> Iterator[Problem]:
+    """Yield a warning for each service that needs a name which it can't resolve.
+
+    This is for a stack file without a scenario, in which nothing says which calls matter.
+    """
+    if stack.has_errors:
+        return
+    services = Services(Stack("", {}, stack.config, stack.services))
+    for caller in services:
+        hosts = {mention.host: mention for mention in find_unreachable_hosts(caller, services)}
+        for mention in hosts.values():
+            yield _report_unresolvable_host(stack, caller.name, mention, _COMMON_NETWORK)
+
+
+def _report_unresolvable_host(
+    stack: LoadedStack, caller: str, mention: Mention, hint: str
+) -> Problem:
+    message = f"'{mention.host}' shares no network with '{caller}' ({mention.evidence})"
+    key = "command" if mention.place == "command" else "environment"
+    return stack.document.problem("W230", message, stack.path(caller, key), hint, key=True)
 
 
 def _to_problem(reading: Reading, finding: _ApplicationProblem) -> Problem:
@@ -294,13 +320,10 @@ def _find_unresolvable_hosts(
                 if caller not in services.find_by_name_or_alias(
                     host
                 ) and not services.resolve_from_caller(host, caller):
-                    message = f"'{host}' shares no network with '{spec.name}' ({mention.evidence})"
                     hint = f"no call is inferred; {_COMMON_NETWORK}"
                     if any(host in call.names for call in calls):
                         hint = f"requests will fail; {_COMMON_NETWORK}, or set `calls` explicitly"
-                    key = "command" if mention.place == "command" else "environment"
-                    path = stack.path(spec.name, key)
-                    yield stack.document.problem("W230", message, path, hint, key=True)
+                    yield _report_unresolvable_host(stack, spec.name, mention, hint)
 
 
 def _find_ambiguous_names(

@@ -72,6 +72,15 @@ def choose_capacity(services: Sequence[ServiceSpec], configured: Cluster) -> lis
     ]
 
 
+def choose_node_resources(services: Sequence[ServiceSpec], cluster: Cluster) -> list[Setting]:
+    """Return the settings that enlarge a cluster's nodes, not their number, to fit the services."""
+    placements = _find_eligible_nodes(cluster, list(_rewrite_constraints(services)))
+    return [
+        *_choose_node_size(placements, cluster),
+        *_choose_generic_resources(placements, cluster),
+    ]
+
+
 def _has_scheduling_requirements(spec: ServiceSpec) -> bool:
     task = spec.task
     reserves = any(get_resource_amounts(task.reservations).values())

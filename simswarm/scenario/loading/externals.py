@@ -58,20 +58,20 @@ def list_required_resources(config: Config) -> Iterator[tuple[Named, str]]:
 
 def _list_created_resources(scenario: Scenario) -> Iterator[Named]:
     for stack in scenario.stack:
-        yield from _list_declared_resources(stack, None)
+        yield from list_declared_resources(stack, None)
     for event in scenario.events:
         match event.action:
             case actions.Deploy(name=prefix, stack=stack):
-                yield from _list_declared_resources(stack, prefix)
+                yield from list_declared_resources(stack, prefix)
             case actions.Docker(parsed=(_, CreateNetworkCommand(spec=spec))):
                 yield "network", spec.name
             case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(kind=kind, name=name))):
                 yield kind, name
             case actions.Docker(parsed=(_, DeployCommand(stack=name)), stack=Stack() as stack):
-                yield from _list_declared_resources(stack, name)
+                yield from list_declared_resources(stack, name)
 
 
-def _list_declared_resources(stack: Stack, name: str | None) -> Sequence[Named]:
+def list_declared_resources(stack: Stack, name: str | None) -> Sequence[Named]:
     """Return the resources that a stack creates when it is deployed as `name`."""
     networks = find_used_networks(stack.config, name).items()
     return [

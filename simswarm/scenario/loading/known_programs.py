@@ -12,7 +12,7 @@ from simswarm.files.problems import Problem
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes, get_max_tasks_per_node
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.service_data import ServiceData, find_service_data
+from simswarm.scenario.service_data import ServiceData, find_mount_point, find_service_data
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_by_services,
@@ -85,9 +85,7 @@ def _lint_unmounted_data(
     if data.mounted and data.unmounted:
         directory, image = data.unmounted[0].path, spec.task.container.image
         message = f"no volume of '{spec.name}' holds {directory}, where {image} stores its data"
-        volume = next(
-            (path for path in data.image.volumes if directory.startswith(path)), directory
-        )
+        volume = find_mount_point(data.image, directory)
         hint = f"mount a volume at {volume}, or set the image's 'data' under 'images'"
         yield stack.document.problem("W251", message, stack.path(spec.name, "volumes"), hint)
 

@@ -32,6 +32,7 @@ from simswarm.files.problems import (
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.moments import parse_event_id
 from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.loading.applications import lint_unreachable_hosts
 from simswarm.scenario.loading.assume import (
     apply_assumed_settings,
     scale_cluster_to_fit_stacks,
@@ -67,6 +68,7 @@ from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import (
     NamedFiles,
+    SearchPaths,
     UnreadableFileError,
     read_text,
     redact_unrecognized_file_errors,
@@ -192,23 +194,29 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
 
 
 def read_untrusted_scenario(
-    source: str | FilePath, settings: Settings, confinement: Confinement
+    source: str | FilePath,
+    settings: Settings,
+    confinement: Confinement,
+    search_paths: SearchPaths | None = None,
 ) -> Reading:
     """Load a scenario from an untrusted author, without revealing secrets in results or errors.
 
-    Secret variables are masked in every use, and configs are kept as fingerprints.
+    Secret variables are masked in every use, and configs are kept as fingerprints. Such a scenario
+    comes from a fresh checkout, so the missing variables and files of its stacks get placeholders.
 
     Args:
         source: The path of a file, or YAML text.
         settings: Values that override those in the file, keyed by path.
         confinement: The files that the scenario and its stacks may read.
+        search_paths: The stack files whose references are not relative to their own directory.
 
     Raises:
         ScenarioErrors: The scenario is invalid, refers to a forbidden file, or uses an unsupported
             feature.
     """
     try:
-        loader = _Loader(_read_document(source), NamedFiles.for_source(source, confinement))
+        named = NamedFiles.for_source(source, confinement, search_paths)
+        loader = _Loader(_read_document(source), named)
         return require_valid(*loader.run(settings))
     except ScenarioErrors as errors:
         raise ScenarioErrors(redact_unrecognized_file_errors(errors.problems)) from None
@@ -324,6 +332,7 @@ def _check_stack(
         *problems,
         *lint_services(stack),
         *lint_containers(stack, None),
+        *lint_unreachable_hosts(stack),
         *lint_traefik((stack,), None),
         *lint_known_programs(stack, None),
         *lint_external_resources((stack,), None),
@@ -485,6 +494,7 @@ class _Loader:
             client=get_client_and_engine_versions(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
             default_network=default_network or self._for_plan or _has_internal_traffic(prepared),
+            uses_placeholders=self._named.is_untrusted,
         )
         stacks = StackReader(self._read_document, settings)
         unread, prepared = prepared, stacks.load_referenced_files(prepared)

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
+from simswarm.docker.compose.stacks import with_default_network
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
@@ -68,11 +69,15 @@ def parse_static_constraints(
 
 
 def list_required_node_settings(
-    scenario: Scenario, services: Sequence[ServiceSpec]
+    scenario: Scenario, services: Sequence[ServiceSpec], *, dedicates_nodes: bool = False
 ) -> Iterator[Setting]:
-    """Yield the node labels, host names and platforms that placement constraints require."""
+    """Yield the node labels, host names and platforms that placement constraints require.
+
+    `dedicates_nodes` is passed to `choose_traits`.
+    """
     known = [spec for spec in services if parse_static_constraints(scenario, spec)]
-    for name, traits in choose_traits(scenario.cluster, known).items():
+    chosen = choose_traits(scenario.cluster, known, dedicates_nodes=dedicates_nodes)
+    for name, traits in chosen.items():
         merged = traits_to_node_settings(traits)
         settings: dict[str, Setting] = {}
         for trait in traits:
@@ -92,7 +97,7 @@ def list_external_resource_settings(scenario: Scenario) -> Iterator[Setting]:
     available = list_available_resources(scenario)
     missing: dict[str, dict[str, None]] = {}
     for stack in scenario.all_stacks:
-        for (kind, name), _ in list_required_resources(stack.config):
+        for (kind, name), _ in list_required_resources(with_default_network(stack.config)):
             if (kind, name) not in available:
                 missing.setdefault(f"{kind}s", {})[name] = None
     for kinds, names in missing.items():

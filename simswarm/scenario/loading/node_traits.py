@@ -177,13 +177,20 @@ def traits_to_node_settings(traits: Sequence[Constraint]) -> dict[str, Any]:
 
 
 def choose_traits(
-    cluster: Cluster, services: Sequence[ServiceSpec], spread: int = SPREAD
+    cluster: Cluster,
+    services: Sequence[ServiceSpec],
+    spread: int = SPREAD,
+    *,
+    dedicates_nodes: bool = False,
 ) -> Traits:
     """Choose node labels, host names and platforms that satisfy the services' constraints.
 
     Each service gets `spread` eligible nodes, or more if its replicas require them. A service that
     already has an eligible node adds no traits. Nodes are assigned round-robin, so that each
     service gets one node before any service gets a second.
+
+    With `dedicates_nodes`, a label that only one task needs is assumed to name one machine, and
+    labels that name machines are put on different nodes where possible.
     """
     wanted: dict[Constraints, int] = {}
     for spec in services:
@@ -191,7 +198,7 @@ def choose_traits(
         wanted[constraints] = max(wanted.get(constraints, spread), count_required_nodes(spec))
     if not any(is_satisfiable(constraint) for constraints in wanted for constraint in constraints):
         return {}
-    chooser = _TraitChooser(cluster, services)
+    chooser = _TraitChooser(cluster, services, dedicates_nodes=dedicates_nodes)
     for turn in range(min(max(wanted.values()), cluster.managers + cluster.workers)):
         unmet = [constraints for constraints, count in wanted.items() if count > turn]
         for constraints in sorted(unmet, key=len, reverse=True):
@@ -238,7 +245,9 @@ class _CandidateNode(NamedTuple):
 class _TraitChooser:
     """Assigns labels, host names and platforms to nodes to satisfy placement constraints."""
 
-    def __init__(self, cluster: Cluster, services: Sequence[ServiceSpec]) -> None:
+    def __init__(
+        self, cluster: Cluster, services: Sequence[ServiceSpec], *, dedicates_nodes: bool
+    ) -> None:
         nodes = sorted(
             build_scheduler_nodes(cluster), key=lambda node: node.role is NodeRole.MANAGER
         )
@@ -250,6 +259,11 @@ class _TraitChooser:
         self._unused: dict[Constraints, dict[str, _CandidateNode]] = {}
         """The nodes, by name, that may still be chosen for each set of constraints."""
         self._limits = _compute_label_limits(services)
+        self._dedicated: set[Constraint] = set()
+        """The labels that name one machine each."""
+        if dedicates_nodes:
+            self._limits |= dict.fromkeys(_list_single_task_labels(services), 1)
+            self._dedicated = {trait for trait, limit in self._limits.items() if limit == 1}
         self._hostnames = {node.hostname.lower() for node in nodes}
         """The host names that are taken."""
         self._named = {
@@ -270,7 +284,10 @@ class _TraitChooser:
             satisfying = [other for other in everyone if node_matches(constraints, other.node)]
             self._unused[constraints] = {other.node.name: other for other in satisfying or everyone}
         chosen = None
-        for candidate in self._unused[constraints].values():
+        candidates = list(self._unused[constraints].values())
+        if self._dedicated.intersection(constraints):
+            candidates.sort(key=lambda other: len(self._dedicated.intersection(other.traits)))
+        for candidate in candidates:
             if (missing := self._find_missing_traits(candidate, constraints)) is None:
                 continue
             if not any(map(self._has_reached_limit, missing)):
@@ -308,7 +325,7 @@ class _TraitChooser:
         )
 
 
-def _compute_label_limits(services: Sequence[ServiceSpec]) -> Mapping[Constraint, int]:
+def _compute_label_limits(services: Sequence[ServiceSpec]) -> dict[Constraint, int]:
     """Return the maximum number of nodes that may be assigned each placement label.
 
     Only labels that identify a host, or that pin a service to its local data, have a limit.
@@ -329,6 +346,19 @@ def _compute_label_limits(services: Sequence[ServiceSpec]) -> Mapping[Constraint
             for required in _list_label_constraints(spec):
                 limits.pop(required, None)
     return limits
+
+
+def _list_single_task_labels(services: Sequence[ServiceSpec]) -> list[Constraint]:
+    """Return the node labels that only one service requires, and only for one task."""
+    task_counts: dict[Constraint, list[int | None]] = {}
+    for spec in services:
+        for required in dict.fromkeys(_list_label_constraints(spec)):
+            task_counts.setdefault(required, []).append(get_desired_task_count(spec.mode))
+    return [
+        required
+        for required, counts in task_counts.items()
+        if counts == [1] and required.subject is Subject.NODE_LABEL
+    ]
 
 
 def _list_label_constraints(spec: ServiceSpec) -> list[Constraint]:

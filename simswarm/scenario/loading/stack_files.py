@@ -22,6 +22,7 @@ from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.hints import find_error_hint
 from simswarm.docker.compose.loader import ComposeFile, find_first_key_uses, load
 from simswarm.docker.compose.model import Config, Purpose, StackRefusal
+from simswarm.docker.compose.prefixes import apply_stack_name
 from simswarm.docker.compose.stack_services import InvalidEnumValue, build_service_specs
 from simswarm.docker.compose.stacks import (
     build_network_spec,
@@ -34,7 +35,9 @@ from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS, TOO_MANY_REPLICAS
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Document, Path, ZeroPaddedInt
-from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
+from simswarm.scenario.loading.placeholders import UnsetVariable, fill_unset_variables
+from simswarm.scenario.model.stack_settings import StackSettings
+from simswarm.scenario.secrets_configs import Files, LockedFiles, MissingFile, Namespace, StackFiles
 from simswarm.scenario.size_budget import MeteredVariables
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
@@ -52,7 +55,9 @@ from simswarm.swarm.model.specs import Replicated, ReplicatedJob, ServiceSpec
 FOLDER = "/stack"
 """The directory in which every stack file appears to be located in a simulation."""
 LOCKED = "x-simswarm"
-"""The key under which a locked scenario embeds a stack's additional files."""
+"""The key under which a locked scenario embeds a stack's additional files. In a stack file, it
+contains the `StackSettings`, which only the audit reads.
+"""
 _SILENTLY_IGNORED = {
     "oom_score_adj": "`docker stack deploy` doesn't send it; use `docker service update "
     "--oom-score-adj`",
@@ -87,19 +92,29 @@ class LoadedStack(NamedTuple):
     """The stack's data for a locked scenario, with the referenced files embedded."""
     config: Config
     services: tuple[ServiceSpec, ...]
-    """The stack's services, without the stack name as a prefix."""
+    """The stack's services. Their names have a prefix only if the stack has a `namespace`."""
     problems: tuple[Problem, ...]
     sources: tuple[Source, ...] = ()
     """All files of the stack; `document` is the first."""
+    namespace: Namespace | None = None
+    unset_variables: tuple[UnsetVariable, ...] = ()
+    """The uses of variables that got placeholders (see `Files.uses_placeholders`)."""
+    missing_files: tuple[MissingFile, ...] = ()
+    """The files that got placeholders."""
 
     @property
     def has_errors(self) -> bool:
         """True if loading the stack produced any error."""
         return any(problem.is_error for problem in self.problems)
 
+    @property
+    def prefix(self) -> str:
+        """The beginning of the names in `services` that the stack's files don't contain."""
+        return "" if self.namespace is None else f"{self.namespace.name}_"
+
     def path(self, service: str, *below: str | int) -> Path:
         """Return the path of a part of a service in the document."""
-        return (*self.base, "services", service, *below)
+        return (*self.base, "services", service.removeprefix(self.prefix), *below)
 
 
 def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "deploy") -> LoadedStack:
@@ -153,21 +168,24 @@ def find_stack_variable_uses(sources: Sequence[Source]) -> list[VariableUse]:
 def _read_with_client_version(
     version: str, sources: Sequence[Source], files: Files, purpose: Purpose
 ) -> LoadedStack:
-    folder = FOLDER
-    if files.real_paths and files.folder is not None:
-        folder = str(files.folder.resolve())
-    report = _StackProblemCollector(sources, folder)
+    namespace = files.namespace
+    report = _StackProblemCollector(sources, _choose_folder(files, namespace))
     config, services = Config(version), tuple[ServiceSpec, ...]()
     content: Mapping[str, Any] = {}
+    unset: list[UnsetVariable] = []
+    missing: list[MissingFile] = []
     try:
         compose_files, locked = _extract_compose_files(sources)
-        named = StackFiles(files, locked)
+        namespace = namespace or locked.namespace
+        named, folder = StackFiles(files, locked), _choose_folder(files, namespace)
         variables = MeteredVariables(files.variables, named.budget)
+        if files.uses_placeholders:
+            compose_files, unset = _use_placeholders(compose_files, version, files)
         if purpose == "deploy":
             report.warn_about_empty_variables(compose_files, version, variables)
         config = load(compose_files, variables, version, named.read, folder, purpose)
         contents = [file.data(client(version)) for file in compose_files]
-        content = _embed_files(contents, named)
+        content, missing = _embed_files(contents, named, namespace), named.missing
         if purpose != "deploy":
             return LoadedStack(sources[0].document, sources[0].base, content, config, (), ())
         report.warn_about_ignored_keys(config, contents)
@@ -178,10 +196,46 @@ def _read_with_client_version(
         report.report_refusal(refusal, config)
     report.check_files(config)
     report.check_networks(config, files.client.engine_name)
-    for spec in services:
-        report.check_service(spec)
-    problems = tuple(report.problems)
-    return LoadedStack(sources[0].document, sources[0].base, content, config, services, problems)
+    keys = [spec.name for spec in services]
+    if (
+        namespace is not None and not report.has_refusal
+    ):  # last, so that errors use the names in the file
+        config = apply_stack_name(config, namespace.name)
+        services = build_service_specs(config)
+    for key, spec in zip(keys, services, strict=True):
+        report.check_service(key, spec)
+    first, problems = sources[0], tuple(report.problems)
+    return LoadedStack(
+        first.document,
+        first.base,
+        content,
+        config,
+        services,
+        problems,
+        namespace=namespace,
+        unset_variables=tuple(unset),
+        missing_files=tuple(missing),
+    )
+
+
+def _use_placeholders(
+    files: list[ComposeFile], version: str, context: Files
+) -> tuple[list[ComposeFile], list[UnsetVariable]]:
+    """Return the files with placeholders for their unset variables, and the replaced uses."""
+    try:
+        contents = [file.data(client(version)) for file in files]
+    except StackRefusal:
+        return files, []  # Loading the files reports the error, with the right file name.
+    stack = None if context.namespace is None else context.namespace.name
+    filled, unset = fill_unset_variables(contents, context.variables, stack)
+    return [ComposeFile(file.name, data) for file, data in zip(files, filled, strict=True)], unset
+
+
+def _choose_folder(files: Files, namespace: Namespace | None) -> str:
+    """Return the directory against which a stack's relative bind mounts are resolved."""
+    if files.real_paths and files.folder is not None:
+        return str(files.folder.resolve())
+    return FOLDER if namespace is None else namespace.directory
 
 
 def _extract_compose_files(sources: Sequence[Source]) -> tuple[list[ComposeFile], LockedFiles]:
@@ -192,8 +246,11 @@ def _extract_compose_files(sources: Sequence[Source]) -> tuple[list[ComposeFile]
     first = files[0].content
     if not isinstance(first, Mapping) or LOCKED not in first:
         return files, LockedFiles()
+    embedded = first[LOCKED]
+    if isinstance(embedded, Mapping):
+        embedded = {key: embedded[key] for key in embedded if key not in StackSettings.model_fields}
     try:
-        locked = LockedFiles.model_validate(first[LOCKED])
+        locked = LockedFiles.model_validate(embedded)
     except ValidationError:
         raise StackRefusal(
             f"'{LOCKED}' is malformed; only simswarm should write it", (LOCKED,)
@@ -215,9 +272,13 @@ def _convert_octals(value: Any) -> Any:
     return value
 
 
-def _embed_files(contents: Sequence[Mapping[str, Any]], named: StackFiles) -> Mapping[str, Any]:
+def _embed_files(
+    contents: Sequence[Mapping[str, Any]], named: StackFiles, namespace: Namespace | None
+) -> Mapping[str, Any]:
     """Return a stack's data with its additional files embedded, for a locked scenario."""
-    more = {"files": named.kept, "more": contents[1:]}
+    # What a stack file has under the key must not be taken for embedded files later.
+    contents = [{key: content[key] for key in content if key != LOCKED} for content in contents]
+    more = {"files": named.kept, "more": contents[1:], "namespace": namespace and dict(namespace)}
     more = {key: value for key, value in more.items() if value}
     return {**contents[0], LOCKED: more} if more else contents[0]
 
@@ -228,6 +289,7 @@ class _StackProblemCollector:
     def __init__(self, sources: Sequence[Source], folder: str) -> None:
         self._sources, self._folder = sources, folder
         self.problems: list[Problem] = []
+        self.has_refusal = False
 
     def _add_problem(
         self,
@@ -248,6 +310,7 @@ class _StackProblemCollector:
 
     def report_refusal(self, refusal: StackRefusal, config: Config) -> None:
         """Report docker's refusal of the stack, and any further errors in the file."""
+        self.has_refusal = True
         code = "E161" if isinstance(refusal, InvalidEnumValue) else "E160"
         for stack_refusal in (refusal, *refusal.others):
             hint = stack_refusal.hint
@@ -333,20 +396,20 @@ class _StackProblemCollector:
                     "E160", message, ("networks", key, "driver"), "set driver: overlay"
                 )
 
-    def check_service(self, spec: ServiceSpec) -> None:
+    def check_service(self, key: str, spec: ServiceSpec) -> None:
         """Report a service that the swarm would refuse, or that is too large to simulate."""
         match spec.mode:
             case Replicated(replicas=count) | ReplicatedJob(total_completions=count) if (
                 count > MAX_REPLICAS
             ):
-                path = ("services", spec.name, "deploy", "replicas")
+                path = ("services", key, "deploy", "replicas")
                 self._add_problem("E105", TOO_MANY_REPLICAS, path)
         try:
             validate_service_spec(spec)
         except InvalidSpec as error:
             below = _locate_error(spec, error.message)
             text = f"the swarm refuses service '{spec.name}': {error.message}"
-            self._add_problem("E161", text, ("services", spec.name, *below), key=not below)
+            self._add_problem("E161", text, ("services", key, *below), key=not below)
 
 
 def _locate_error(spec: ServiceSpec, message: str) -> Path:

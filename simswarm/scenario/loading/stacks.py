@@ -11,6 +11,7 @@ checked.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -45,6 +46,7 @@ from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.secrets_configs import (
     Files,
+    Namespace,
     Payload,
     PayloadReadError,
     SecretOrConfigData,
@@ -53,10 +55,18 @@ from simswarm.scenario.secrets_configs import (
     restore_locked_data,
 )
 from simswarm.scenario.size_budget import SizeBudget
-from simswarm.scenario.text.files import NamedFiles, UnreadableFileError
+from simswarm.scenario.text.files import NamedFiles, UnreadableFileError, detect_encoding
 from simswarm.swarm.base.errors import Unsupported
 
 _DEPLOY_KEYS = ("stack", "name", "prune")
+
+
+@dataclass(frozen=True)
+class NamespacedFiles:
+    """The files of a stack that gets a namespace. Only code can put this in a scenario's data."""
+
+    paths: tuple[FilePath, ...]
+    namespace: Namespace
 
 
 class StackReader:
@@ -220,10 +230,13 @@ class StackReader:
 
     def _load_stack(self, name: str, value: Any, path: Path) -> Stack:
         """Load a stack from a path, a list of paths or inline content; return a `Stack` as is."""
+        namespace = None
+        if isinstance(value, NamespacedFiles):
+            value, namespace = list(map(str, value.paths)), value.namespace
         sources = self._find_sources(value, path, name)
         if isinstance(sources, Stack):
             return sources
-        return self._read_sources(name, sources, "deploy", {})
+        return self._read_sources(name, sources, "deploy", {}, namespace)
 
     def _find_sources(self, value: Any, path: Path, name: str = "") -> list[Source] | Stack:
         """Return the files of a stack, or the stack itself if it is loaded or can't be read."""
@@ -241,13 +254,24 @@ class StackReader:
         return sources if len(sources) == len(names) else Stack(name, {}, Config(self._client.name))
 
     def _read_sources(
-        self, name: str, sources: Sequence[Source], purpose: Purpose, overrides: Mapping[str, str]
+        self,
+        name: str,
+        sources: Sequence[Source],
+        purpose: Purpose,
+        overrides: Mapping[str, str],
+        namespace: Namespace | None = None,
     ) -> Stack:
         """Load a stack with the scenario's variables, of which `overrides` replaces some."""
         first = sources[0].document
         base = None if first is self._document else FilePath(first.file).parent
         variables = TrackedVariables({**self._settings.variables, **overrides})
-        files = self._settings._replace(base=base, variables=variables)
+        search_path = self._settings.named.search_paths.get(FilePath(first.file), ())
+        files = self._settings._replace(
+            base=search_path[-1] if search_path else base,
+            search_path=search_path,
+            variables=variables,
+            namespace=namespace,
+        )
         loaded = read_stack(sources, files, purpose)
         self.problems += loaded.problems
         if self._settings.variables:
@@ -348,7 +372,7 @@ def parse_docker_action(
         return Docker(command=line, payload=payload)
     document = Document(format_scalar(line), "command")
     reader = StackReader(document, files)
-    reader.use_stdin(data.decode(errors="replace"))
+    reader.use_stdin(data.decode(detect_encoding(data), errors="replace"))
     action = Docker.model_validate(
         reader.load_command_files({"command": line, "env": {**(env or {})}})
     )

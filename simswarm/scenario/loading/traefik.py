@@ -34,13 +34,17 @@ _LABELS = ("deploy", "labels")
 _VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
 
 
-class _Finding(NamedTuple):
+class TraefikMistake(NamedTuple):
+    """A mistake in the settings of Traefik or of a service behind it."""
+
     code: str
     service: KnownService
     path: Path
     """The path below the service."""
     message: str
     hint: str
+    failing_proxy: KnownService | None = None
+    """The Traefik through which requests are certain to fail, or None if they may succeed."""
 
 
 class _Traefik(NamedTuple):
@@ -56,7 +60,7 @@ def lint_traefik(stacks: Sequence[LoadedStack], scenario: Scenario | None) -> It
     services = Services(scenario or Stack("", {}, stacks[0].config, stacks[0].services))
     # A stack file is deployed with a prefix, even if a scenario runs it without one.
     files = [stack.config for stack in stacks if not stack.base]
-    for finding in _list_findings(services, scenario, files):
+    for finding in list_traefik_mistakes(services, scenario, files):
         config, key = finding.service.origin or (None, "")
         for stack in stacks:
             if stack.config == config:
@@ -80,9 +84,16 @@ def list_routing_warnings(stacks: Sequence[LoadedStack], scenario: Scenario) -> 
     return list(dict.fromkeys(f"{problem.message}; {problem.hint}" for problem in problems))
 
 
-def _list_findings(
-    services: Services, scenario: Scenario | None, files: Sequence[Config]
-) -> Iterator[_Finding]:
+def list_traefik_mistakes(
+    services: Services, scenario: Scenario | None, files: Sequence[Config] = ()
+) -> Iterator[TraefikMistake]:
+    """Yield the mistakes of each Traefik and its backends.
+
+    Args:
+        services: The services of all stacks.
+        scenario: The scenario, or None if a stack file is checked alone.
+        files: The stack files whose networks get a prefix when they are deployed.
+    """
     instances = []
     candidates = [
         service for service in services if proxies.detect_proxy_program(service) == "traefik"
@@ -94,7 +105,7 @@ def _list_findings(
             poller = Poller(service, written, services.socket_proxies)
             polling = poller.configure(service.spec)
             if message := poller.describe_missing_socket():
-                yield _Finding("W242", service, ("volumes",), message, SOCKET_HINT)
+                yield TraefikMistake("W242", service, ("volumes",), message, SOCKET_HINT, service)
             # The backends' own mistakes are reported even if Traefik can't reach Docker.
             instances.append(_Traefik(service, polling._replace(reaches_docker=True)))
             yield from _check_endpoint(service, polling, written, services, scenario)
@@ -113,7 +124,9 @@ def _list_findings(
         ]
         # With several instances of Traefik, a service needs only one that works.
         if results and all(results):
-            yield from results[0]
+            is_certain = all(any(mistake.failing_proxy for mistake in own) for own in results)
+            for mistake in results[0]:
+                yield mistake if is_certain else mistake._replace(failing_proxy=None)
 
 
 # ── Traefik's own service ────────────────────────────────────────────────────────────────────
@@ -121,13 +134,13 @@ def _list_findings(
 
 def _check_traefik(
     traefik: KnownService, polling: Polling, services: Services, scenario: Scenario | None
-) -> Iterator[_Finding]:
+) -> Iterator[TraefikMistake]:
     provider = polling.provider
     assert provider is not None, "Traefik always has provider settings"
     if provider.invalid_option:
         message = f"this version of Traefik doesn't start with {provider.invalid_option}"
         hint = "Traefik 2 takes providers.docker.swarmMode, and Traefik 3 takes providers.swarm"
-        yield _Finding("W243", traefik, ("image",), message, hint)
+        yield TraefikMistake("W243", traefik, ("image",), message, hint, traefik)
     if provider.swarm == "disabled" or polling.asks != "socket":
         return
     owners = [traefik]
@@ -137,7 +150,7 @@ def _check_traefik(
         if _may_run_on_worker(owner, scenario):
             message = f"'{owner.name}' may run on a worker, whose Docker socket lists no services"
             hint = "add deploy: {placement: {constraints: [node.role == manager]}}"
-            yield _Finding("W242", owner, (), message, hint)
+            yield TraefikMistake("W242", owner, (), message, hint)
 
 
 def _check_endpoint(
@@ -146,7 +159,7 @@ def _check_endpoint(
     written: Resolve,
     services: Services,
     scenario: Scenario | None,
-) -> Iterator[_Finding]:
+) -> Iterator[TraefikMistake]:
     provider = polling.provider
     if provider is None or provider.swarm != "enabled" or written.asks is not None:
         return
@@ -165,7 +178,7 @@ def _check_endpoint(
     if hint or (scenario is not None and written == Resolve()):
         message = f"Traefik's endpoint names '{host}', which is no known service, alias or node"
         hint = hint or did_you_mean(host, known) or "name a socket proxy or a manager"
-        yield _Finding("W242", traefik, ("command",), message, hint)
+        yield TraefikMistake("W242", traefik, ("command",), message, hint)
 
 
 def _list_extra_hosts(service: KnownService) -> list[str]:
@@ -214,36 +227,40 @@ def _is_left_out(service: KnownService, traefik: _Traefik) -> bool:
 
 def _check_backend(
     service: KnownService, traefik: _Traefik, services: Services, *, is_in_file: bool
-) -> Iterator[_Finding]:
+) -> Iterator[TraefikMistake]:
     backend = traefik.polling.classify(service.spec)
     on_container = select_traefik_labels(service.spec.task.container.labels)
     on_service = select_traefik_labels(service.spec.labels)
     is_misplaced = not on_container.keys() <= on_service.keys()
     if is_misplaced and isinstance(backend, Discovered | Ignored):
         message = f"Traefik's Swarm provider ignores the container labels of '{service.name}'"
-        yield _Finding("W243", service, ("labels",), message, "move them to deploy.labels")
+        hint = "move them to deploy.labels"
+        proxy = traefik.service if isinstance(backend, Ignored) else None
+        yield TraefikMistake("W243", service, ("labels",), message, hint, proxy)
     elif isinstance(backend, Ignored):
         message = f"Traefik ignores '{service.name}': {backend.reason}"
-        yield _Finding("W243", service, _LABELS, message, backend.hint)
+        yield TraefikMistake("W243", service, _LABELS, message, backend.hint, traefik.service)
     elif isinstance(backend, Discovered):
         yield from _check_networks(service, backend, traefik, services, is_in_file=is_in_file)
 
 
 def _check_labels(
     service: KnownService, polling: Polling, *, needs_port: bool
-) -> Iterator[_Finding]:
+) -> Iterator[TraefikMistake]:
     name, spec = service.name, service.spec
     if not isinstance(polling.classify(spec), Discovered):
         return
     for label, valid in list_unknown_labels(polling.provider or Provider(), spec).items():
         message = f"Traefik doesn't know the label '{label}' of '{name}'"
-        yield _Finding("W243", service, _LABELS, message, did_you_mean(label, valid) or "remove it")
+        yield TraefikMistake(
+            "W243", service, _LABELS, message, did_you_mean(label, valid) or "remove it"
+        )
     labels = select_traefik_labels(spec.labels)
     # Traefik 1 takes the port from labels such as `traefik.port`.
     has_port = has_port_label(spec) or any(map(_VERSION_1_PORT.fullmatch, labels))
     if needs_port and labels and not has_port:
         message = f"Traefik ignores '{name}': it has no port label"
-        yield _Finding("W243", service, _LABELS, message, PORT_LABEL_HINT)
+        yield TraefikMistake("W243", service, _LABELS, message, PORT_LABEL_HINT)
 
 
 def _check_networks(
@@ -253,14 +270,17 @@ def _check_networks(
     services: Services,
     *,
     is_in_file: bool,
-) -> Iterator[_Finding]:
+) -> Iterator[TraefikMistake]:
     name, proxy = service.name, traefik.service
     networks = list_task_networks(service)
     shared = [network for network in service.names if proxy is None or network in proxy.names]
+    # With a URL, or on the host network, the service is reached at an address of another kind.
+    has_url = any(key.endswith(".server.url") for key in select_traefik_labels(service.spec.labels))
+    failing_proxy = proxy if service.names and not has_url else None
     if proxy is not None and not shared:
         message = f"'{name}' shares no network with the proxy '{proxy.name}'"
         hint = "attach both services to a common network"
-        yield _Finding("W241", service, ("networks",), message, hint)
+        yield TraefikMistake("W241", service, ("networks",), message, hint, failing_proxy)
         return
     wanted = backend.network or traefik.polling.network or ANY_NETWORK
     named = services.match_network(wanted, networks)
@@ -271,7 +291,7 @@ def _check_networks(
     if named is not None and named not in shared and not (lacks_prefix and is_in_file):
         message = f"Traefik uses the network '{named}' for '{name}', but isn't attached to it"
         hint = f"name a network that both use: {', '.join(shared)}"
-        yield _Finding("W241", service, _LABELS, message, hint)
+        yield TraefikMistake("W241", service, _LABELS, message, hint, failing_proxy)
         return
     if named is not None and not lacks_prefix:
         return
@@ -285,7 +305,9 @@ def _check_networks(
         message = f"Traefik picks one of the networks of '{name}' at random: {', '.join(networks)}"
         if provider.swarm == "unknown":
             hint += ", unless Traefik's configuration names the network"
-        yield _Finding("W240", service, _LABELS, message, hint)
+        if provider.swarm == "unknown" or shared == list(service.names):
+            failing_proxy = None
+        yield TraefikMistake("W240", service, _LABELS, message, hint, failing_proxy)
         return
     if lacks_prefix:
         hint = f"write STACK_{wanted} with the stack's name, or give the network a `name`"
@@ -294,4 +316,4 @@ def _check_networks(
     message = f"'{name}' is on no network named '{wanted}', so Traefik picks one at random"
     if lacks_prefix and not is_in_file:
         message = f"this scenario's stack has no prefix, but in a real deployment {message}"
-    yield _Finding("W241", service, _LABELS, message, hint)
+    yield TraefikMistake("W241", service, _LABELS, message, hint)

@@ -8,12 +8,17 @@ from simswarm.scenario.grammar.quantities import Text
 Check = Literal[
     "data-left-behind",
     "two-writers",
+    "unreachable",
+    "needs-manager",
     "never-starts",
     "managers",
     "quorum",
     "single-node",
     "single-zone",
     "no-room",
+    "out-of-memory",
+    "moving-address",
+    "untagged-image",
     "broken-release",
     "slow-start",
     "never-restarted",
@@ -21,6 +26,7 @@ Check = Literal[
     "single-replica",
     "patching",
     "deploy-loses-requests",
+    "stop-timeout",
 ]
 """The kinds of findings. Among findings of one severity, earlier kinds come first."""
 

@@ -8,9 +8,11 @@ no private data.
 
 from __future__ import annotations
 
+import codecs
 import errno
+import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Literal
 
@@ -30,6 +32,8 @@ _TOP_KEY = re.compile(
 
 Kept = Literal["content", "variables", "fingerprint"]
 """The part of a referenced file that is stored in bundles, HTML reports and recordings."""
+SearchPaths = Mapping[FilePath, Sequence[FilePath]]
+"""For each stack file, the directories in which to look for the files that it refers to."""
 
 
 def read_text(source: str | FilePath) -> tuple[str, str]:
@@ -78,10 +82,10 @@ def read_text_file(path: FilePath) -> str:
     """Return the text of a file.
 
     Raises:
-        UnreadableFileError: The file is missing, not a regular file, too large, or not UTF-8.
+        UnreadableFileError: The file is missing, not a regular file, too large, or not text.
     """
     try:
-        return _decode_utf8(read_file(path, MAX_BYTES), path)
+        return _decode_file(read_file(path, MAX_BYTES), path)
     except (OSError, ValueError) as error:
         raise _convert_read_error(error, path) from None
 
@@ -96,11 +100,22 @@ def _convert_read_error(error: OSError | ValueError, path: FilePath) -> Unreadab
     return UnreadableFileError(f"{path} can't be read: {reason}")
 
 
-def _decode_utf8(content: bytes, path: FilePath) -> str:
+def detect_encoding(content: bytes) -> str:
+    """Return the codec for a text, as Docker's YAML parser chooses it by the byte order mark.
+
+    Windows PowerShell writes UTF-16 when output is redirected to a file.
+    """
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return "utf-16" if is_utf16 else "utf-8-sig"
+
+
+def _decode_file(content: bytes, path: FilePath) -> str:
+    encoding = detect_encoding(content)
     try:
-        return content.decode("utf-8-sig")
+        return content.decode(encoding)
     except UnicodeDecodeError:
-        raise UnreadableFileError(f"{path} is not UTF-8") from None
+        name = encoding.removesuffix("-sig").upper()
+        raise UnreadableFileError(f"{path} is not {name}") from None
 
 
 class NamedFiles:
@@ -111,6 +126,7 @@ class NamedFiles:
         folder: FilePath | None,
         scenario: FilePath | None = None,
         confinement: Confinement | None = None,
+        search_paths: SearchPaths | None = None,
     ) -> None:
         """Create a reader for one scenario.
 
@@ -118,9 +134,10 @@ class NamedFiles:
             folder: The scenario's directory, or None if the scenario must not read any files.
             scenario: The scenario's own file, if it has one.
             confinement: The files that an untrusted scenario may read, or None if it is trusted.
+            search_paths: The stack files whose references are not relative to their own directory.
         """
         self.folder, self._scenario = folder, scenario
-        self._confinement = confinement
+        self._confinement, self.search_paths = confinement, search_paths or {}
         self.masked: dict[str, str] = {}
         """The real values of the placeholders that stand for secret variables in paths."""
         self.names: list[str] = []
@@ -139,12 +156,14 @@ class NamedFiles:
 
     @classmethod
     def for_source(
-        cls, source: str | FilePath, confinement: Confinement | None = None
+        cls,
+        source: str | FilePath,
+        confinement: Confinement | None = None,
+        search_paths: SearchPaths | None = None,
     ) -> NamedFiles:
         """Create a reader that resolves paths relative to the given scenario source."""
-        return cls(
-            get_base_directory(source), None if is_text(source) else FilePath(source), confinement
-        )
+        scenario = None if is_text(source) else FilePath(source)
+        return cls(get_base_directory(source), scenario, confinement, search_paths)
 
     def read(self, name: str, kept: Kept, max_bytes: int, base: FilePath | None = None) -> bytes:
         """Return the first `max_bytes` bytes of a file, and warn if the file appears to be private.
@@ -164,6 +183,7 @@ class NamedFiles:
         path = (base or self.folder) / self._restore_masked_values(name)
         try:
             if self._confinement is not None and not self._confinement.allows(path):
+                os.stat(path)  # For a missing file, permission to read it would not help.
                 raise PermissionError(errno.EPERM, OUTSIDE)
             with open_file(path) as stream:
                 content = stream.read(max_bytes)
@@ -212,7 +232,7 @@ class NamedFiles:
         """Read a referenced file as text, with the same privacy warnings as `read`.
 
         Raises:
-            Unreadable: The file is missing, not a regular file, too large, or not UTF-8.
+            Unreadable: The file is missing, not a regular file, too large, or not text.
         """
         path = (base or self.folder or FilePath()) / name
         try:
@@ -223,7 +243,7 @@ class NamedFiles:
             raise _convert_read_error(error, path) from None
         if len(content) > MAX_BYTES:
             raise UnreadableFileError(f"{path} can't be read: larger than {MAX_BYTES:,} bytes")
-        return _decode_utf8(content, path)
+        return _decode_file(content, path)
 
     def _explain_why_private(self, path: FilePath, folder: FilePath, content: bytes) -> str:
         if b"PRIVATE KEY-----" in content:

@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Mapping
@@ -32,6 +33,7 @@ import docker
 import requests
 from docker import errors, types, utils
 from docker.constants import MINIMUM_DOCKER_API_VERSION
+from docker.context.config import get_current_context_name
 from urllib3.exceptions import HTTPError
 
 from simswarm.swarm.base.engine import (
@@ -60,6 +62,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, get_context_variables
 from simswarm.worlds.live.docker_arguments import build_host_options, healthcheck, log_config, mount
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine
 from simswarm.worlds.live.logs import fetch_log_lines, read_log
@@ -85,6 +88,17 @@ SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
 CHECKED = "simswarm.checked"
 _CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError, SSHException, EOFError)
 _ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
+
+
+def get_docker_environment(context: str | None) -> Mapping[str, str]:
+    """Return the variables that select a context's engine; None selects it as the docker CLI does.
+
+    Raises:
+        Unavailable: The context does not exist.
+    """
+    if context is None and not os.environ.get("DOCKER_HOST"):
+        context = os.environ.get("DOCKER_CONTEXT") or get_current_context_name()
+    return get_context_variables(context or DEFAULT_CONTEXT)
 
 
 def connect(

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
 from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.input_options import InputOptions
 from simswarm.analysis.audit.report import Report
 from simswarm.scenario.loading.write import format_scenario_data
 
@@ -26,7 +27,9 @@ def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> Audit
     stack = {"version": version, "services": services, "volumes": {"data": {}}}
     (folder / "stack.yml").write_text(format_scenario_data(stack))
     (folder / "on.yaml").write_text(format_scenario_data({"simswarm": 1, **scenario}))
-    return read_audit_input([folder / "stack.yml"], folder / "on.yaml" if scenario else None, {})
+    return read_audit_input(
+        [folder / "stack.yml"], InputOptions(on=folder / "on.yaml" if scenario else None)
+    )
 
 
 def audited(folder: Path, services: dict, version="3.9", **scenario) -> Report:

@@ -120,10 +120,13 @@ def test_members_of_a_quorum_may_fail_alone_but_not_together(tmp_path):
     def checks(*hosts):
         state = {"zk1": {"state": {"quorum": ["zk1", "zk2", "zk3"]}}}
         scenario = {"stack": "stack.yml", "cluster": SMALL, "applications": state}
-        return {check for _, check, _ in found(audited(tmp_path, members(*hosts), **scenario))}
+        report = audited(tmp_path, members(*hosts), **scenario)
+        return {(severity, check) for severity, check, _ in found(report)}
 
-    assert checks("m1", "m2", "m3") == {"data-left-behind"}  # they have no volumes
-    assert checks("m1", "m1", "m3") == {"data-left-behind", "quorum", "patching"}
+    no_volumes = ("data", "data-left-behind")
+    # A new image restarts all members at once.
+    assert checks("m1", "m2", "m3") == {no_volumes, ("blip", "quorum")}
+    assert checks("m1", "m1", "m3") == {no_volumes, ("outage", "quorum"), ("outage", "patching")}
 
 
 def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task(tmp_path):

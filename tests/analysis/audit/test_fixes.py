@@ -9,9 +9,10 @@ import pytest
 
 from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.earlier_override import read_earlier_override
-from simswarm.analysis.audit.experiments import Setup
+from simswarm.analysis.audit.experiments import Release, Setup
 from simswarm.analysis.audit.fixes import build_proposals, combine_proposals
 from simswarm.analysis.audit.formatting import format_override_file
+from simswarm.analysis.audit.input_options import InputOptions
 from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.swarm.base.errors import FailedPrecondition
 from tests.analysis.audit.audited import HEALTH, subject_of
@@ -29,7 +30,13 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
     known = build_profiles(audit_input)
     setup = Setup(audit_input, known, SimpleNamespace(services=known))
     found = [
-        SimpleNamespace(check=check, service=name, key=(check, name), severity="blip")
+        SimpleNamespace(
+            experiment=Release(name, "good"),
+            check=check,
+            service=name,
+            key=(check, name),
+            severity="blip",
+        )
         for check in checks
         for name in services
     ]
@@ -147,7 +154,9 @@ def test_a_label_differs_between_stacks_and_stays_across_releases(tmp_path):
 def test_a_label_differs_between_stages_and_says_nothing_about_secrets(tmp_path):
     def label(stage, password):
         variables = {'env["STAGE"]': stage, 'env["PASSWORD"]': password}
-        return pin_of(read_audit_input([tmp_path / "stack.yml"], None, variables)).label
+        return pin_of(
+            read_audit_input([tmp_path / "stack.yml"], InputOptions(variables=variables))
+        ).label
 
     subject_of(tmp_path, {"app": DB | {"environment": ["A=${STAGE:-}", "B=${PASSWORD:-}"]}})
     assert label("live", "hunter22") == label("live", "hunter33") != label("test", "hunter22")
@@ -161,7 +170,9 @@ def test_a_pin_is_tried_on_the_node_that_has_its_label_already(tmp_path):
 
 def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_path):
     def label(tag):
-        return pin_of(read_audit_input([tmp_path / "stack.yml"], None, {'env["TAG"]': tag})).label
+        return pin_of(
+            read_audit_input([tmp_path / "stack.yml"], InputOptions(variables={'env["TAG"]': tag}))
+        ).label
 
     subject_of(tmp_path, {"app": DB, "web": {"image": "web:${TAG:-1}"}})
     assert label("staging") != label("production")
@@ -169,9 +180,10 @@ def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_pa
 
 
 def write_override(directory, service=DB):
-    fixes = propose(subject_of(directory, {"app": service}), ["data-left-behind"])
-    report = SimpleNamespace(name="stack", changes=fixes, version="3.9")
-    (directory / "fixes.yml").write_text(format_override_file(report, "deploy", {}))
+    audit_input = subject_of(directory, {"app": service})
+    report = SimpleNamespace(name="stack", changes=propose(audit_input, ["data-left-behind"]))
+    text = format_override_file(report, audit_input.origins[0], "deploy", {})
+    (directory / "fixes.yml").write_text(text)
     return read_earlier_override(directory / "fixes.yml")
 
 

@@ -6,12 +6,13 @@ import pytest
 
 from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.experiments import Setup
+from simswarm.analysis.audit.input_options import InputOptions
 from simswarm.analysis.audit.profiles import (
     build_profiles,
     find_excluded_services,
     find_likely_one_shots,
 )
-from simswarm.analysis.audit.report import list_assumptions
+from simswarm.analysis.audit.report import list_routine_assumptions
 from simswarm.swarm.base.errors import ScenarioError
 from tests.analysis.audit.audited import subject_of
 
@@ -141,7 +142,7 @@ def test_the_location_of_a_key_is_in_the_last_file_that_sets_it(tmp_path):
         'version: "3.9"\nservices:\n  web:\n    image: a:1\n    deploy: {replicas: 2}\n'
     )
     more.write_text('version: "3.9"\nservices:\n  web:\n    deploy:\n      replicas: 1\n')
-    audit_input = read_audit_input([base, more], None, {})
+    audit_input = read_audit_input([base, more], InputOptions())
     assert audit_input.locate_key("web", "deploy", "replicas")[:2] == (str(more), 5)
     assert audit_input.locate_key("web", "deploy", "update_config")[:2] == (str(base), 3)
 
@@ -168,5 +169,5 @@ def test_nodes_that_are_chosen_in_the_run_are_refused(tmp_path):
 def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
     audit_input = subject_of(tmp_path, {"app": app})
-    assumed = list_assumptions(Setup(audit_input, build_profiles(audit_input)), {})
+    assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
     assert any(line.startswith("the proxy of app uses the virtual IP") for line in assumed)

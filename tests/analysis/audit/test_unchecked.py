@@ -12,10 +12,12 @@ from simswarm.analysis.audit import observation
 from simswarm.analysis.audit.evidence import ExpectedNodeFailure
 from simswarm.analysis.audit.experiments import Baseline, Crash, Release, Setup, TaskExit
 from simswarm.analysis.audit.findings import build_findings
-from simswarm.analysis.audit.formatting import build_ci_outcomes, format_report
+from simswarm.analysis.audit.formatting import build_ci_outcomes
 from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.page import render_audit_page
+from simswarm.analysis.audit.page.document import render_audit_page
 from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.summary import Threshold, summarize
+from simswarm.analysis.audit.text_report import TextReport
 from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE
@@ -41,10 +43,10 @@ def set_up(directory, **keys):
 )
 def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
     report = audited(tmp_path, {"app": {"image": "app:1", **keys}})
-    (outcome,) = build_ci_outcomes(report, "outage")
+    (outcome,) = build_ci_outcomes(report, Threshold())
     assert outcome.status == "undecided"
-    page = render_audit_page(report, Path(), InProcess()).html
-    lines = "\n".join(format_report(report, Path()))
+    page = render_audit_page(report, summarize(report), Path(), InProcess()).html
+    lines = "\n".join(TextReport(report, summarize(report), Path()).format_short())
     for output in (outcome.message, report.to_json()["unchecked"][0], lines, page):
         assert f"app, since it {reason}" in output
 

@@ -10,6 +10,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.audit.audit_input import read_audit_input
+from simswarm.analysis.audit.input_options import InputOptions
 from simswarm.analysis.audit.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.cli.variables import build_variable_overrides
@@ -38,7 +39,7 @@ def exposed(*env, **options) -> str:
     """Return all that an audit could print or save: its error, or the input of its experiments."""
     try:
         audit_input = read_audit_input(
-            [STACK], None, build_variable_overrides(env, None), **options
+            [STACK], InputOptions(variables=build_variable_overrides(env, None), **options)
         )
     except ScenarioError as error:
         return f"error: {error} {getattr(error, 'problems', '')}"
@@ -156,10 +157,10 @@ def test_a_path_on_the_command_line_gives_no_access_to_its_neighbors():
     Path("../ci.env").write_text("TAG=1")
     variables = build_variable_overrides(None, [Path("../ci.env")])
     write_stack()
-    assert read_audit_input([STACK], None, variables).name == "stack"
+    assert read_audit_input([STACK], InputOptions(variables=variables)).name == "stack"
     write_stack("env_file: ../private")
     with pytest.raises(ScenarioError, match="outside the project"):
-        read_audit_input([STACK], None, variables)
+        read_audit_input([STACK], InputOptions(variables=variables))
 
 
 def test_the_project_is_the_checkout_or_the_current_directory_but_not_home(tmp_path, monkeypatch):
@@ -173,13 +174,15 @@ def test_the_project_is_the_checkout_or_the_current_directory_but_not_home(tmp_p
 def test_pgdata_in_an_env_file_is_analyzed():
     Path("db.env").write_text("PGDATA=/pgdata\n")
     write_stack("env_file: db.env, volumes: ['/a:/var/lib/postgresql/data']", image="postgres:16")
-    assert build_profiles(read_audit_input([STACK], None, {}))["web"].storage.is_volume_missing
+    assert build_profiles(read_audit_input([STACK], InputOptions()))[
+        "web"
+    ].storage.is_volume_missing
 
 
 def test_a_secret_of_the_cluster_scenario_keeps_its_hosts():
     Path("on.yaml").write_text("simswarm: 1\nenv: {DSN: 'postgres://me:hunter2@db/app'}")
     write_stack("environment: [DSN]", "  db: {image: 'd:1'}")
-    services = Services(read_audit_input([STACK], Path("on.yaml"), {}).scenario)
+    services = Services(read_audit_input([STACK], InputOptions(on=Path("on.yaml"))).scenario)
     assert [
         found.host for found in find_service_references(services.by_name["web"].spec, services)
     ] == ["db"]

@@ -14,7 +14,8 @@ import pytest
 from playwright.sync_api import expect
 
 import simswarm
-from simswarm.analysis.audit.page import render_audit_page
+from simswarm.analysis.audit.page.document import render_audit_page
+from simswarm.analysis.audit.summary import summarize
 from simswarm.report.viewer import (
     Heading,
     NodeState,
@@ -545,12 +546,15 @@ def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
     assert max(median_seeks(tab, link, 40)) < 50
 
 
-def test_a_finding_of_an_audit_opens_its_run_at_the_fault(visit, tmp_path):
-    cluster = {"managers": 1, "workers": 1}
-    report = audited(tmp_path, {"app": {"image": "app:1"}}, cluster=cluster)
-    tab = visit(render_audit_page(report, tmp_path, InProcess()))
+def test_a_cell_of_an_audit_opens_the_run_of_its_finding_at_the_damage(visit, tmp_path):
+    database = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
+    report = audited(tmp_path, {"db": database}, cluster={"managers": 1, "workers": 1})
+    tab = visit(render_audit_page(report, summarize(report), tmp_path, InProcess()))
     assert tab.locator("iframe").count() == 0
-    tab.get_by_text("the swarm cannot accept commands").first.click()
+    assert serious_findings(tab) == []
+    tab.locator("td.data a").first.click()
     shown = tab.frame_locator("iframe")
-    expect(shown.locator("h1")).to_contain_text("managers")
-    assert float(shown.locator("input[type=range]").input_value()) == report.findings[0].at / 1e9
+    expect(shown.locator("h1")).to_contain_text("data-left-behind")
+    expect(shown.locator(".nodes")).to_contain_text("volume data: left behind")
+    tab.set_viewport_size({"width": 360, "height": 700})
+    assert tab.evaluate("document.documentElement.scrollWidth") <= 360

@@ -12,8 +12,10 @@ from simswarm.analysis.audit.experiments import (
 from simswarm.analysis.audit.observation import Observation
 from simswarm.analysis.audit.profiles import Profile
 from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.constraints import Subject, parse
 
 Observations = Mapping[Experiment, Observation]
+_GENERAL_SUBJECTS = (Subject.ROLE, Subject.OS, Subject.ARCHITECTURE)
 
 
 @dataclass(frozen=True)
@@ -38,11 +40,21 @@ class Context:
 def list_node_assumptions(context: Context, profile: Profile) -> tuple[str, ...]:
     """Return the assumptions that determine on which nodes a service can run."""
     constraints = profile.spec.task.placement.constraints
-    if context.is_cluster_known or (profile.is_pinned_by_name and len(profile.nodes) == 1):
+    is_certain = context.setup.audit_input.has_known_nodes(profile.spec)
+    if is_certain or (profile.is_pinned_by_name and len(profile.nodes) == 1):
         return ()
     if not constraints:
         return ("the swarm has several nodes",)
     return (f"{' and '.join(constraints)} matches {plural(len(profile.nodes), 'node')}",)
+
+
+def has_assumed_nodes(setup: Setup, profile: Profile) -> bool:
+    """Return True if a service selects its nodes by labels or names that the audit has made up."""
+    selects_nodes = any(
+        constraint.equal and constraint.subject not in _GENERAL_SUBJECTS
+        for constraint in parse(profile.spec.task.placement.constraints)
+    )
+    return selects_nodes and not setup.audit_input.has_known_nodes(profile.spec)
 
 
 def list_start_assumptions(profile: Profile) -> tuple[str, ...]:
@@ -53,4 +65,5 @@ def list_start_assumptions(profile: Profile) -> tuple[str, ...]:
 def list_health_assumptions(profile: Profile) -> tuple[str, ...]:
     """Return the assumption that the image has no health check, unless that is known."""
     is_written = profile.has_health_check or profile.spec.task.container.health is not None
-    return () if is_written else ("the image has no health check (images.IMAGE.healthy)",)
+    is_known = is_written or profile.is_image_inspected
+    return () if is_known else ("the image has no health check (images.IMAGE.healthy)",)

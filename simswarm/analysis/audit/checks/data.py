@@ -14,17 +14,23 @@ from simswarm.analysis.audit.checks.weakness import (
     Weakness,
 )
 from simswarm.analysis.audit.experiments import (
+    PARTITION_TIME,
+    Crash,
+    Partition,
+    Patch,
     Release,
 )
 from simswarm.analysis.audit.observation import Effect
 from simswarm.analysis.audit.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
-from simswarm.scenario.shared_directories import find_directory_shared_by_replicas
-
-_RESCHEDULING_CAUSE = (
-    "after a deploy, a restart, a drain or the loss of a node, Swarm may start the task on another "
-    "node; the data stays behind"
+from simswarm.scenario.shared_directories import (
+    find_directory_shared_by_replicas,
+    find_directory_shared_by_services,
+    find_directory_shared_in_failover,
 )
+from simswarm.swarm.base.time import SECOND
+
+_RESCHEDULING_CAUSE = "a deploy, restart, drain or node failure can move the task, but not the data"
 
 
 def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Iterator[Weakness]:
@@ -32,16 +38,13 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
     name, storage = profile.name, profile.storage
     is_deploy = context.experiment == Release(name, "good")
     if storage.is_volume_missing and is_deploy and effect.update == "completed":
-        unchanged = f"services['{name}'].update_state != 'completed'"
-        yield Weakness(
-            "data-left-behind",
-            f"{name} has no volume for its data, so each new task starts empty",
-            "every deploy and restart creates a new container",
-            ("volumes",),
-            expectation={"name": f"{name} keeps its container", "always": unchanged},
-        )
-    if effect.has_lost_data and not storage.is_volume_missing:
+        yield _report_missing_volume(profile)
+    if effect.has_lost_data and storage.local and not storage.is_volume_missing:
         yield _report_data_loss(context, profile)
+    if isinstance(context.experiment, Partition) and name in effect.rivals:
+        yield _report_isolated_writer(context, profile)
+    if isinstance(context.experiment, Crash | Patch):
+        yield from _check_other_writers(context, profile, effect)
     if is_deploy and (weakness := _check_shared_directory(context, profile)):
         yield weakness
     elif storage.is_exclusive and is_deploy and effect.peak_tasks > profile.tasks == 1:
@@ -52,6 +55,68 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
             UPDATE_KEY,
             expectation={"always": f"services['{name}'].healthy <= 1"},
         )
+
+
+def _report_missing_volume(profile: Profile) -> Weakness:
+    name, data = profile.name, profile.storage.data
+    message = f"{name} has no volume for its data, so each new task starts empty"
+    cause = "every deploy and restart creates a new container"
+    if data.mounted and data.unmounted:
+        used, mounted = data.unmounted[0].path, data.mounted[0].path
+        message = f"{name} stores its data in {used}, but its volume is at {mounted}"
+        cause = "the data is on no volume of the service, so each new task starts empty"
+    unchanged = f"services['{name}'].update_state != 'completed'"
+    expectation = {"name": f"{name} keeps its container", "always": unchanged}
+    return Weakness("data-left-behind", message, cause, ("volumes",), expectation=expectation)
+
+
+def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:
+    directory = find_directory_shared_in_failover(profile.storage.data)
+    assert directory is not None
+    assumptions = (
+        "the cut-off node still reaches the storage, and file locks don't stop the second task",
+        *list_node_assumptions(context, profile),
+    )
+    if directory.location.is_assumed_shared:
+        assumptions += ("the directory is on shared storage, as its name suggests",)
+    return Weakness(
+        "two-writers",
+        f"a network partition leaves two tasks of {profile.name} writing to {directory.location}",
+        "Swarm replaces the task of a cut-off node, but that node keeps the old task running",
+        ("volumes",),
+        PARTITION_TIME / SECOND,
+        assumptions,
+        context.setup.expect_data_kept(context.experiment, profile.name),
+        subjects=("a partition",),
+    )
+
+
+def _check_other_writers(context: Context, profile: Profile, effect: Effect) -> Iterator[Weakness]:
+    """Yield a weakness for each other service whose server has used the same data directory."""
+    for name in effect.rivals:
+        other = context.setup.profiles.get(name)
+        if other is None or other is profile:
+            continue
+        # Assumed labels may put services on one node that their constraints are meant to separate.
+        own, others = profile.spec.task.placement, other.spec.task.placement
+        may_share_node = (
+            context.is_cluster_known
+            or not (own.constraints and others.constraints)
+            or set(own.constraints) == set(others.constraints)
+        )
+        directory = find_directory_shared_by_services(
+            profile.storage.data, other.storage.data, may_share_node=may_share_node
+        )
+        if directory is not None:
+            names = " and ".join(sorted((profile.name, name)))
+            yield Weakness(
+                "two-writers",
+                f"{names} both write to {directory.location}, which can damage it",
+                "each service runs its own server on the same files",
+                ("volumes",),
+                expectation={"data_kept": {"service": profile.name}},
+                subjects=(names,),
+            )
 
 
 def _check_shared_directory(context: Context, profile: Profile) -> Weakness | None:

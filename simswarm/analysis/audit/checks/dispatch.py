@@ -4,20 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from simswarm.analysis.audit.checks.addresses import check_moving_address
 from simswarm.analysis.audit.checks.context import (
     Context,
 )
 from simswarm.analysis.audit.checks.data import check_data_safety
+from simswarm.analysis.audit.checks.images import check_image_tag
+from simswarm.analysis.audit.checks.memory import check_memory
 from simswarm.analysis.audit.checks.nodes import (
     check_crash_impact,
     check_maintenance,
     report_no_leader,
 )
 from simswarm.analysis.audit.checks.releases import check_broken_release, check_good_release
-from simswarm.analysis.audit.checks.restarts import report_not_restarted
+from simswarm.analysis.audit.checks.restarts import check_task_exit
 from simswarm.analysis.audit.checks.startup import (
     check_eligible_nodes,
-    check_slow_start,
+    check_slow_release,
     check_startup,
 )
 from simswarm.analysis.audit.checks.weakness import (
@@ -26,13 +29,15 @@ from simswarm.analysis.audit.checks.weakness import (
 from simswarm.analysis.audit.experiments import (
     Baseline,
     Crash,
+    MemoryTest,
     Patch,
     Release,
     TaskExit,
 )
+from simswarm.analysis.audit.lifetime import runs_one_off_command
 from simswarm.analysis.audit.observation import Effect
+from simswarm.analysis.audit.probe import Probe
 from simswarm.analysis.audit.profiles import Profile
-from simswarm.swarm.base.words import plural
 
 
 def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
@@ -41,6 +46,13 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
     The service name is None if the weakness affects the whole swarm.
     """
     experiment, observation = context.experiment, context.observation
+    if isinstance(experiment, MemoryTest):
+        yield from check_memory(context, experiment)
+        return
+    if isinstance(experiment, Probe):
+        if not observation.incomplete_reason:
+            yield experiment.service, experiment.weakness
+        return
     if not observation.has_begun and experiment != Baseline():
         return
     if isinstance(experiment, Crash) and observation.is_conclusive and not observation.leader:
@@ -48,11 +60,14 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
     for name, effect in observation.services.items():
         profile = context.setup.profiles[name]
         yield from ((name, weakness) for weakness in check_data_safety(context, profile, effect))
-        if (
-            observation.is_conclusive
-            and (weakness := _check_availability(context, profile, effect)) is not None
-        ):
-            yield name, weakness
+        if observation.is_conclusive and (untagged := check_image_tag(context, profile, effect)):
+            yield name, untagged
+        # A command that is meant to exit can't be down.
+        is_one_off = profile.may_run_once and runs_one_off_command(profile.spec.task.container)
+        if observation.is_conclusive and not is_one_off:
+            for check in (_check_availability, check_moving_address):
+                if (weakness := check(context, profile, effect)) is not None:
+                    yield name, weakness
 
 
 def _check_availability(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
@@ -65,13 +80,12 @@ def _check_availability(context: Context, profile: Profile, effect: Effect) -> W
             return check_crash_impact(context, crash, profile, effect)
         case Patch():
             return check_maintenance(context, profile, effect)
-        case TaskExit(code=code, times=times) if effect.shortage:
-            event = f"has failed {plural(times, 'time')}" if code else "exits with 0"
-            return report_not_restarted(context, profile, effect, event)
+        case TaskExit() as task_exit if effect.shortage:
+            return check_task_exit(context, task_exit, profile, effect)
         case Release(kind="broken") if not context.observation.incomplete_reason:
             return check_broken_release(context, profile, effect)
-        case Release(kind="slow", listen=int(listen)) if effect.shortage:
-            return check_slow_start(context, profile, listen)
+        case Release(kind="slow", listen=int(listen)):
+            return check_slow_release(context, profile, effect, listen)
         case Release(kind="good", listen=None) if not context.observation.incomplete_reason:
             return check_good_release(context, profile, effect)
     return None

@@ -58,7 +58,8 @@ def check_crash_impact(
         return _check_quorum(context, crash, profile, effect)
     if set(profile.nodes) <= set(crash.nodes):
         return _report_single_failure_domain(context, crash, profile) if effect.is_down else None
-    if not context.observation.leader or (effect.pending and not context.is_cluster_known):
+    is_capacity_known = context.setup.audit_input.has_known_capacity(profile.spec)
+    if not context.observation.leader or (effect.pending and not is_capacity_known):
         return None
     if effect.pending:
         message = f"{name} can't replace its tasks while {crash.description} is down"

@@ -53,12 +53,20 @@ def check_broken_release(context: Context, profile: Profile, effect: Effect) -> 
 def check_good_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
     """Return a weakness if a good release gets stuck or causes failed requests."""
     name, seconds = profile.name, compute_downtime(effect)
-    is_sure = context.is_cluster_known or not profile.is_replicated or len(profile.nodes) == 1
+    is_capacity_known = context.setup.audit_input.has_known_capacity(profile.spec)
+    is_sure = is_capacity_known or not profile.is_replicated or len(profile.nodes) == 1
     if effect.update == "updating" and effect.pending and is_sure:
         cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
         completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
         message = f"a deploy of {name} never completes"
         return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
+    if (
+        len(profile.quorum) > 1
+        and effect.update == "completed"
+        and effect.down
+        and not effect.is_down
+    ):
+        return _report_restart_of_all_members(profile, effect)
     if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
         return None
     message = f"every deploy of {name} fails requests for {format_seconds(seconds)}"
@@ -71,6 +79,17 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
         (*start, *list_health_assumptions(profile)),
     )
     return Weakness("deploy-loses-requests", message, cause, UPDATE_KEY, seconds, assumptions)
+
+
+def _report_restart_of_all_members(profile: Profile, effect: Effect) -> Weakness:
+    return Weakness(
+        "quorum",
+        f"a new image restarts {', '.join(profile.quorum)} all at once, so they lose their quorum",
+        "Swarm updates separate services in parallel, whatever their update_config says",
+        ("image",),
+        effect.down,
+        list_start_assumptions(profile),
+    )
 
 
 def _describe_other_start_times(context: Context, name: str) -> str:

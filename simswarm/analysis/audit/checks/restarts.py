@@ -13,7 +13,23 @@ from simswarm.analysis.audit.experiments import (
 )
 from simswarm.analysis.audit.observation import Effect
 from simswarm.analysis.audit.profiles import Profile
+from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.specs import RestartCondition
+
+
+def check_task_exit(
+    context: Context, task_exit: TaskExit, profile: Profile, effect: Effect
+) -> Weakness | None:
+    """Return the weakness of a service whose task was not replaced after it exited."""
+    if task_exit.code:
+        event = f"has failed {plural(task_exit.times, 'time')}"
+        return report_not_restarted(context, profile, effect, event)
+    # Attempts run out sooner than a server exits with 0, so that finding names both causes.
+    failures = TaskExit(profile.name, 1, profile.restart.max_attempts + 1)
+    other = context.observations.get(failures)
+    if other and other.has_begun and other.is_conclusive and other.services[profile.name].shortage:
+        return None
+    return report_not_restarted(context, profile, effect, "exits with 0")
 
 
 def report_not_restarted(
@@ -24,11 +40,15 @@ def report_not_restarted(
     setting = f"max_attempts: {restart.max_attempts}; rescheduling also counts as an attempt"
     if restart.condition == RestartCondition.NONE or context.experiment == TaskExit(profile.name):
         setting = f"condition: {restart.condition.name.lower().replace('_', '-')}"
+        if restart.condition == RestartCondition.ON_FAILURE:
+            setting += ", but servers often exit with 0 when Docker stops"
+    elif restart.condition == RestartCondition.ON_FAILURE:
+        setting += "; and condition: on-failure doesn't replace a task that exits with 0"
     count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}
     return Weakness(
         "never-restarted",
         f"a task of {profile.name} that {event} is never replaced",
-        f"the service's restart policy has {setting}",
+        f"the restart policy has {setting}",
         ("deploy", "restart_policy"),
         assumptions=() if profile.route else ("the service is long-running (audit.one_shot)",),
         expectation={"running": count},

@@ -20,7 +20,7 @@ NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
 
 def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
     """Return a weakness for a global service that has no eligible node in a known cluster."""
-    if not context.is_cluster_known:
+    if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None
     return Weakness(
         "never-starts",
@@ -39,12 +39,31 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
         return too_slow or Weakness(
             "never-starts", f"{name} never has all replicas running", effect.shortage
         )
-    if not context.is_cluster_known:
+    if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None
     message = f"{name} can't run all its tasks on this cluster"
     if profile.nodes:
         return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
     return Weakness("never-starts", message, effect.pending, CONSTRAINTS_KEY)
+
+
+def check_slow_release(
+    context: Context, profile: Profile, effect: Effect, listen: Duration
+) -> Weakness | None:
+    """Return a weakness if the health check stops a release that listens only after `listen`."""
+    weakness = check_slow_start(context, profile, listen)
+    if weakness is None or effect.shortage:
+        return weakness
+    if effect.update not in ("paused", "rollback_completed"):
+        return None
+    # The old tasks serve, but the release can't be deployed until the health check changes.
+    limit, _ = predict_first_health_result(profile.spec.task.container.health, None)
+    outcome = "is paused" if effect.update == "paused" else "is rolled back"
+    return weakness._replace(
+        message=f"a good release of {profile.name} {outcome} if it takes over "
+        f"{format_seconds(limit / SECOND)} to start",
+        expectation={"update": {"service": profile.name, "state": "completed", "after": FAULT}},
+    )
 
 
 def check_slow_start(context: Context, profile: Profile, listen: Duration) -> Weakness | None:

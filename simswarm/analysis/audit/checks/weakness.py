@@ -42,6 +42,10 @@ class Weakness(NamedTuple):
     """
     needs_node: bool = False
     """True if the service recovered only because an unavailable node became available again."""
+    subjects: tuple[str, ...] = ()
+    """What distinguishes this weakness from others of its check and service, such as the hosts that
+    can't be reached. They must not depend on nodes or durations; see `causes.py`.
+    """
 
     @property
     def severity(self) -> Severity:

@@ -44,6 +44,14 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """The environment variables that move the data directories, in the order of `data`."""
     data_flags: tuple[str, ...] = ()
     """The flags that move the first data directory."""
+    data_by_flag: tuple[tuple[str, str], ...] = ()
+    """The flags that select another default for the first data directory, each with that path."""
+    external_database: str | None = None
+    """A regular expression for the variables (`NAME=value`) that replace the program's embedded
+    database by a server. Its data directory is then not exclusive.
+    """
+    needs_manual_upgrade: bool = False
+    """True if a new major version may refuse to start on the data of an older one."""
     in_memory_command: str | None = None
     """A regular expression for the commands with which the server writes no data to disk."""
     has_directory_per_hostname: bool = False
@@ -124,7 +132,7 @@ def _find_similar_program(program: str) -> KnownImage:
 def _as_custom_build(entry: KnownImage) -> KnownImage:
     """Drop the facts that are false if a user has added an application to the image."""
     holds = None if entry.holds == "nothing" else entry.holds
-    return replace(entry, holds=holds, is_web_server=False, command=())
+    return replace(entry, holds=holds, is_web_server=False, command=(), needs_manual_upgrade=False)
 
 
 def _parse_major_version(image: str) -> int | None:

@@ -1,0 +1,315 @@
+"""Checks the deploy of a stack over its older version.
+
+These checks report what the change itself causes. A risk of every deploy, such as an unpinned
+database that may move, is found by the other experiments in both versions.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from simswarm.analysis.audit.checks.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
+from simswarm.analysis.audit.experiments import Deploy
+from simswarm.analysis.audit.observation import FAULT, Effect, Observation
+from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.storage import format_directory
+from simswarm.analysis.audit.transition import Change, Transition
+from simswarm.runner.results.result import Json
+from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
+from simswarm.scenario.service_data import DataDirectory
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
+
+_REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
+_ERROR_PREFIX = re.compile(r"Error response from daemon: |rpc error: code = \w+ desc = ")
+
+
+class DeployWeakness(NamedTuple):
+    """A weakness of the deploy, with advice. No override is safe, since the change is intended."""
+
+    service: str
+    weakness: Weakness
+    advice: str
+
+
+def check_deploy(transition: Transition, observation: Observation) -> Iterator[DeployWeakness]:
+    """Yield the weaknesses that the deploy has revealed."""
+    if is_refusal_certain(transition, observation.refusal):
+        yield _report_refusal(transition, observation.refusal)
+    for name, effect in observation.services.items():
+        change = transition.changes.get(name)
+        if change is None or change.before.spec == change.after.spec:
+            continue
+        if effect.pending:
+            if is_placement_certain(transition, change.after):
+                yield _report_stuck_update(change, effect)
+        elif is_unallocated(effect):
+            yield _report_unallocated_task(name)
+        elif not observation.refusal:
+            yield from _check_data(transition, change, effect)
+
+
+def is_refusal_certain(transition: Transition, error: str) -> bool:
+    """Return True if Docker has refused the deploy, and not just because of a placeholder file."""
+    versions = transition.old.audit_input, transition.new.audit_input
+    kinds = {file.kind for version in versions for file in version.missing.files}
+    return bool(error) and not any(f"failed to update {kind}" in error for kind in kinds)
+
+
+def is_unallocated(effect: Effect) -> bool:
+    """Return True if a task never leaves the state `new`, in which it waits for its addresses."""
+    return effect.shortage.endswith(" is new")
+
+
+def is_placement_certain(transition: Transition, profile: Profile) -> bool:
+    """Return True if a task that finds no node would find none on the real cluster either."""
+    audit_input = transition.new.audit_input
+    if not profile.nodes:
+        return audit_input.has_known_nodes(profile.spec)
+    is_capacity_known = audit_input.has_known_capacity(profile.spec)
+    return is_capacity_known or not profile.is_replicated or len(profile.nodes) == 1
+
+
+# ── refused and stuck updates ────────────────────────────────────────────────────────────────
+
+
+def _report_refusal(transition: Transition, error: str) -> DeployWeakness:
+    match = _REFUSED_OBJECT.search(error)
+    kind, refused = match.groups() if match else ("", "")
+    profiles = transition.new.profiles
+    users = (name for name in profiles if refused in _list_names(profiles[name], kind))
+    name = next(users, next(iter(profiles)))
+    keys: tuple[str, ...] = () if kind in ("", "service") else (f"{kind}s",)
+    if "mode change" in error:
+        keys = "deploy", "mode"
+        advice = "remove the service before the deploy (docker service rm), or rename it"
+    elif kind in ("secret", "config"):
+        advice = f"give the {kind} a new name, since Docker can't change its content"
+    else:
+        advice = "undo this part of the change, or first remove what it conflicts with"
+    weakness = Weakness(
+        "update-stuck",
+        f"Docker refuses this deploy, so {name} is not updated",
+        _ERROR_PREFIX.sub("", error),
+        keys,
+        expectation={"name": "the stack is deployed", "converged": {"after": FAULT}},
+    )
+    return DeployWeakness(name, weakness, advice)
+
+
+def _list_names(profile: Profile, kind: str) -> list[str]:
+    """Return the names of the secrets, configs or networks of a service, or else its own name."""
+    task = profile.spec.task
+    match kind:
+        case "secret":
+            return [reference.name for reference in task.container.secrets]
+        case "config":
+            return [reference.name for reference in task.container.configs]
+        case "network":
+            return [network.target for network in task.networks]
+    return [profile.name]
+
+
+def _report_stuck_update(change: Change, effect: Effect) -> DeployWeakness:
+    name = change.after.name
+    keys: tuple[str, ...]
+    if not change.after.nodes:
+        keys, advice = CONSTRAINTS_KEY, "label a node before the deploy, or correct the constraint"
+    elif (change.after.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+        keys, advice = UPDATE_KEY, "use order: stop-first, or leave capacity for one more task"
+    else:
+        keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"
+    weakness = Weakness(
+        "update-stuck",
+        f"this deploy of {name} never completes",
+        f"a new task cannot be scheduled: {effect.pending}",
+        keys,
+        expectation={"converged": {"service": name, "after": FAULT}},
+    )
+    return DeployWeakness(name, weakness, advice)
+
+
+def _report_unallocated_task(name: str) -> DeployWeakness:
+    weakness = Weakness(
+        "update-stuck",
+        f"this deploy of {name} never completes",
+        "a new task gets no address, as happens if another network has the same subnet",
+        ("networks",),
+        expectation={"converged": {"service": name, "after": FAULT}},
+    )
+    return DeployWeakness(name, weakness, "use a free subnet, or remove the old network first")
+
+
+# ── data ─────────────────────────────────────────────────────────────────────────────────────
+
+
+def _check_data(transition: Transition, change: Change, effect: Effect) -> Iterator[DeployWeakness]:
+    if not effect.nodes:
+        return
+    if change.leaves_old_server_running and change.before.name in effect.rivals:
+        yield _report_two_servers(transition, change)
+    if abandoned := _find_abandoned_directory(change):
+        yield _report_abandoned_directory(transition, change, effect, abandoned)
+    elif moved := find_moved_mount(change):
+        if _is_same_program(change):
+            yield _report_moved_mount(transition, change, effect, moved)
+    elif change.may_move_from_data and not change.common_nodes:
+        yield _report_moved_pin(transition, change, effect)
+    elif change.leaves_old_server_running and change.before.name not in effect.rivals:
+        yield _report_renamed_unpinned_service(transition, change, effect)
+
+
+def _find_abandoned_directory(change: Change) -> DataDirectory | None:
+    before, after = change.before.storage.data, change.after.storage.data
+    mounts = change.after.spec.task.container.mounts
+    for directory in find_abandoned_directories(before, after):
+        mount = directory.location.mount
+        is_now_read_only = mount is not None and replace(mount, read_only=True) in mounts
+        if directory.is_exact or not is_now_read_only:
+            return directory
+    return None
+
+
+def find_moved_mount(change: Change) -> DataDirectory | None:
+    """Return a mount with data that has a new target, to which nothing directs the program."""
+    container = change.after.spec.task.container
+    settings = " ".join((*container.command, *container.args, *container.env))
+    for old in change.kept_directories:
+        continuations = find_continuations(old, change.after.storage.data)
+        is_moved = all(
+            not new.is_exact
+            and new.location.address == old.location.address
+            and new.path.rstrip("/") != old.path.rstrip("/")
+            and new.path.rstrip("/") not in settings
+            for new in continuations
+        )
+        if is_moved and old.content != "logs":
+            return old
+    return None
+
+
+def _is_same_program(change: Change) -> bool:
+    """Return True if neither a new image nor a new config can have moved the program's data."""
+    old, new = change.before.spec.task.container, change.after.spec.task.container
+    return (old.image, old.configs) == (new.image, new.configs)
+
+
+def describe_moved_mounts(transition: Transition) -> Iterator[str]:
+    """Yield an assumption for each mount whose new target may belong to a new program."""
+    for name, change in transition.changes.items():
+        if (moved := find_moved_mount(change)) and not _is_same_program(change):
+            yield f"assumed: the new version of {name} no longer expects its data at {moved.path}"
+
+
+def _describe_location(directory: DataDirectory) -> str:
+    location = directory.location
+    return f"{location.kind} {format_directory(location.name)}"
+
+
+def _report_abandoned_directory(
+    transition: Transition, change: Change, effect: Effect, old: DataDirectory
+) -> DeployWeakness:
+    name, where = change.after.name, _describe_location(old)
+    directories = change.after.storage.data.directories
+    in_place = [new for new in directories if new.path == old.path]
+    own = [new for new in directories if new.is_exact and old.is_exact]
+    own.sort(key=lambda new: new.path != old.path)
+    new = next(iter(own or in_place), None)
+    advice = f"keep the old mount, or stop {change.before.name} and copy the data first"
+    if new is not None and new.path != old.path:
+        cause = f"the new version keeps its data in {new.path} instead of {old.path}"
+        advice = f"keep the old path, or stop {change.before.name} and migrate the data first"
+    elif new is None or new.location.scope == "container":
+        cause = f"the {where} is no longer mounted at {old.path}"
+    elif _describe_location(new) == where:
+        cause = f"{old.path} now refers to other storage, or to another part of the {where}"
+    else:
+        cause = f"{old.path} is now the {_describe_location(new)} instead of the {where}"
+    assumptions = ["nobody has copied the data"]
+    if not old.is_exact:
+        assumptions.append(f"{old.path} holds data")
+    weakness = _build_data_loss(transition, change, effect, cause, ("volumes",), assumptions)
+    return DeployWeakness(name, weakness, advice)
+
+
+def _report_moved_mount(
+    transition: Transition, change: Change, effect: Effect, old: DataDirectory
+) -> DeployWeakness:
+    cause = f"the {_describe_location(old)} is no longer mounted at {old.path}"
+    assumptions = [f"the program still keeps its data in {old.path}"]
+    weakness = _build_data_loss(transition, change, effect, cause, ("volumes",), assumptions)
+    advice = "keep the old target, or tell the program the new path"
+    return DeployWeakness(change.after.name, weakness, advice)
+
+
+def _report_moved_pin(transition: Transition, change: Change, effect: Effect) -> DeployWeakness:
+    added = change.describe_added_constraints()
+    where = next(entry for entry in change.kept_directories if entry.location.scope == "node")
+    cause = f"{added} moves it to another node; the {_describe_location(where)} stays behind"
+    assumptions = ["nobody has copied the data"]
+    if not transition.new.audit_input.is_cluster_known:
+        assumptions.append("the old and the new constraints match different nodes")
+    weakness = _build_data_loss(transition, change, effect, cause, CONSTRAINTS_KEY, assumptions)
+    advice = f"keep the old constraint, or stop {change.before.name} and copy the data first"
+    return DeployWeakness(change.after.name, weakness, advice)
+
+
+def _report_renamed_unpinned_service(
+    transition: Transition, change: Change, effect: Effect
+) -> DeployWeakness:
+    old = change.before.name
+    cause = f"it is a new service to Swarm, which need not place it on the node of {old}"
+    weakness = _build_data_loss(transition, change, effect, cause, (), [])
+    advice = f"pin it to the node of {old}, and remove {old} before the deploy (docker service rm)"
+    return DeployWeakness(change.after.name, weakness, advice)
+
+
+def _build_data_loss(
+    transition: Transition,
+    change: Change,
+    effect: Effect,
+    cause: str,
+    keys: tuple[str, ...],
+    assumptions: list[str],
+) -> Weakness:
+    name, owner = change.after.name, "its data"
+    if change.is_renamed:
+        owner = f"the data of {change.before.name}"
+        assumptions = [f"{name} replaces {change.before.name}", *assumptions]
+    return Weakness(
+        "data-left-behind",
+        f"this deploy starts {name} without {owner}",
+        cause,
+        keys,
+        assumptions=tuple(assumptions),
+        expectation=_expect_data_kept(transition, change, effect),
+    )
+
+
+def _expect_data_kept(transition: Transition, change: Change, effect: Effect) -> Json:
+    name = change.after.name
+    if effect.has_lost_data:
+        return transition.new.expect_data_kept(Deploy(), name)
+    # `data_kept` follows one service, and accepts its files at any path in the container.
+    if change.is_renamed:
+        condition = f"services['{name}'].running == 0"
+    else:
+        condition = f"services['{name}'].update_state == ''"
+    return {"name": f"{name} doesn't start without the data", "always": condition}
+
+
+def _report_two_servers(transition: Transition, change: Change) -> DeployWeakness:
+    old, new = change.before.name, change.after.name
+    where = next(entry for entry in change.kept_directories if entry.is_exclusive)
+    weakness = Weakness(
+        "two-writers",
+        f"this deploy runs {old} and {new} on the {_describe_location(where)}, which can damage it",
+        f"Docker leaves {old} running, and even with --prune doesn't wait for it to stop",
+        ("volumes",),
+        assumptions=(f"{old} is still running at the time of the deploy",),
+        expectation=transition.new.expect_data_kept(Deploy(), new),
+    )
+    advice = f"remove {old} (docker service rm), and wait until it has stopped before the deploy"
+    return DeployWeakness(new, weakness, advice)

@@ -1,0 +1,20 @@
+"""Collects the probes of all checks that start from a suspicious setting in the stack file."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.checks.manager_access import list_manager_probes
+from simswarm.analysis.audit.checks.reachability import list_reachability_probes
+from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
+from simswarm.analysis.audit.experiments import Setup
+from simswarm.analysis.audit.probe import Probe
+from simswarm.scenario.services import Services
+
+
+def list_probes(setup: Setup) -> list[Probe]:
+    """Return a probe for each suspected weakness. A sound stack has none."""
+    services = Services(setup.audit_input.scenario)
+    return [
+        *list_reachability_probes(setup, services),
+        *list_manager_probes(setup, services),
+        *list_shutdown_probes(setup),
+    ]

@@ -1,0 +1,166 @@
+"""Checks whether each service can reach the services that it calls, and a proxy its backends."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from simswarm.analysis.audit.checks.weakness import Weakness
+from simswarm.analysis.audit.experiments import Setup
+from simswarm.analysis.audit.probe import Probe
+from simswarm.runner.results.result import Json
+from simswarm.scenario import proxies
+from simswarm.scenario.loading.traefik import list_traefik_mistakes
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.reachability import find_unreachable_hosts
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.base.time import MINUTE
+
+_POLLING_TIME = 3 * MINUTE
+"""Long enough for a proxy that picks a random network at each poll to pick a wrong one."""
+
+
+def list_reachability_probes(setup: Setup, services: Services) -> Iterator[Probe]:
+    """Yield a probe for each service that can't reach another, or that its proxy can't reach."""
+    for caller in services:
+        if (probe := _probe_calls(setup, caller, services)) is not None:
+            yield probe
+    yield from _probe_traefik(setup, services)
+    yield from _probe_caddy(services)
+
+
+def _probe_calls(setup: Setup, caller: KnownService, services: Services) -> Probe | None:
+    declared = setup.audit_input.scenario.applications.get(caller.name, Application()).calls
+    assumptions: tuple[str, ...] = ()
+    if declared is None:
+        mentions = list(find_unreachable_hosts(caller, services))
+        if not mentions:
+            return None
+        hosts = list(dict.fromkeys(mention.host for mention in mentions))
+        evidence = mentions[0].evidence
+        assumptions = (f"{caller.name} needs {hosts[0]} (applications.SERVICE.calls)",)
+    else:
+        hosts = [
+            call.names[0]
+            for call in declared
+            if not call.optional
+            and not any(services.resolve_from_caller(name, caller) for name in call.names)
+        ]
+        if not hosts or not caller.names:
+            return None
+        evidence = f"applications.{caller.name}.calls"
+    callees = [services.find_meant_by_caller(host, caller)[0] for host in hosts]
+    cause, fix = _explain_missing_name(caller, callees[0], hosts[0])
+    if _is_on_external_network(caller):
+        assumptions += (f"no other stack on its networks has a service {hosts[0]}",)
+    weakness = Weakness(
+        "unreachable",
+        f"{caller.name} can't reach {', '.join(hosts)}, so every call fails",
+        f"{cause} ({evidence})",
+        ("networks",),
+        assumptions=assumptions,
+        expectation={"availability": {"service": caller.name, "max_downtime": "0s"}},
+        subjects=tuple(hosts),
+    )
+    return Probe(
+        service=caller.name,
+        description=f"the calls of {caller.name} to {', '.join(hosts)}",
+        weakness=weakness,
+        fix_description=fix,
+        other_services=tuple(callee.name for callee in callees),
+        applications={caller.name: {"calls": hosts}},
+    )
+
+
+def _is_on_external_network(service: KnownService) -> bool:
+    networks = service.origin[0].networks if service.origin else ()
+    return any(
+        network.external and (network.name or key) in service.names for key, network in networks
+    )
+
+
+def _explain_missing_name(caller: KnownService, callee: KnownService, host: str) -> tuple[str, str]:
+    """Return the reason why a name doesn't resolve, and advice.
+
+    There is no override, because the networks may be separate for security.
+    """
+    if not callee.names:
+        return (
+            f"{callee.name} is on the host network, where service names don't resolve",
+            f"use the address of the node of {callee.name}, or attach it to an overlay network",
+        )
+    if caller.shares_network(callee):
+        return (
+            f"the alias {host} exists only on a network that {caller.name} isn't on",
+            f"use the name {callee.name}, or add the alias on a network that both services use",
+        )
+    network = next(name for name in callee.names if callee.has_name(host, name))
+    return (
+        "the services share no network",
+        f"add the network {network} to {caller.name}, or attach both services to a new network",
+    )
+
+
+def _probe_traefik(setup: Setup, services: Services) -> Iterator[Probe]:
+    for mistake in list_traefik_mistakes(services, setup.audit_input.scenario):
+        proxy = mistake.failing_proxy
+        if proxy is None:
+            continue
+        backend = mistake.service
+        if backend is proxy:
+            routed = [other for other in services if proxies.find_routing_label(proxy, other)]
+            if not routed:
+                continue
+            backend, message = routed[0], f"{proxy.name} has no routes, so every request fails"
+        else:
+            message = f"requests to {backend.name} through {proxy.name} fail"
+        keys = tuple(map(str, mistake.path))
+        weakness = Weakness("unreachable", message, mistake.message, keys)
+        yield _probe_route(services, (proxy, backend), mistake.service, weakness, mistake.hint)
+
+
+def _probe_caddy(services: Services) -> Iterator[Probe]:
+    instances = [proxy for proxy in services if proxies.detect_proxy_program(proxy) == "caddy"]
+    for backend in services:
+        # Only this template function makes Caddy connect to the labelled service itself.
+        has_upstreams = any("{{upstreams" in value for _, value in backend.spec.labels)
+        routing = [proxy for proxy in instances if proxies.find_routing_label(proxy, backend)]
+        if has_upstreams and routing and not any(map(backend.shares_network, routing)):
+            proxy = routing[0]
+            weakness = Weakness(
+                "unreachable",
+                f"requests to {backend.name} through {proxy.name} fail",
+                f"'{backend.name}' shares no network with the proxy '{proxy.name}'",
+                ("networks",),
+            )
+            advice = "attach both services to a common network"
+            yield _probe_route(services, (proxy, backend), backend, weakness, advice)
+
+
+def _probe_route(
+    services: Services,
+    route: tuple[KnownService, KnownService],
+    misconfigured: KnownService,
+    weakness: Weakness,
+    advice: str,
+) -> Probe:
+    """Return a probe that sends requests along a route, which is a proxy and its backend."""
+    proxy, backend = route
+    modes = {port.mode for port in proxy.ports if port.protocol == "tcp"}
+    via = next((mode for mode in ("ingress", "host") if mode in modes), "vip")
+    flow: Json = {"name": "customers", "to": backend.name, "through": proxy.name, "via": via}
+    expectation = {"availability": {"flow": "customers", "failed_requests": 0}}
+    assumptions = (f"{proxy.name} is the proxy of {backend.name}",)
+    socket_proxies = [
+        service.name
+        for name in sorted(services.socket_proxies)
+        for service in services.resolve_from_caller(name, proxy)
+    ]
+    return Probe(
+        service=misconfigured.name,
+        description=f"requests to {backend.name} through {proxy.name}",
+        weakness=weakness._replace(assumptions=assumptions, expectation=expectation),
+        fix_description=advice,
+        other_services=(proxy.name, backend.name, *socket_proxies),
+        flow=flow | {"rate": "1/s"},
+        duration=_POLLING_TIME,
+    )

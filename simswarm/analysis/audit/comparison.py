@@ -1,0 +1,224 @@
+"""Compares the audit of a stack with that of its older version, for `--against`.
+
+A finding is new if the old version of its service didn't have its causes, or only with a lower
+severity. What the deploy from the old version to the new one causes is always new.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from simswarm.analysis.audit.audit_input import AuditInput
+from simswarm.analysis.audit.checks.context import Context
+from simswarm.analysis.audit.checks.deploy import (
+    check_deploy,
+    describe_moved_mounts,
+    is_placement_certain,
+    is_refusal_certain,
+    is_unallocated,
+)
+from simswarm.analysis.audit.checks.weakness import UPDATE_KEY
+from simswarm.analysis.audit.experiments import Deploy, Setup, describe_experiment
+from simswarm.analysis.audit.findings import Finding, Key, build_finding
+from simswarm.analysis.audit.fixes import Proposal
+from simswarm.analysis.audit.observation import Observation
+from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.transition import Transition, pair_services
+
+_DEPLOY = describe_experiment(Deploy())
+
+
+@dataclass(frozen=True)
+class AuditedVersion:
+    """One version of a stack, with the results of its experiments."""
+
+    audit_input: AuditInput
+    """The complete stack, including the services that were not audited."""
+    setup: Setup
+    """The services that were audited, and that start."""
+    findings: Mapping[Key, Finding]
+    unchecked: Sequence[str]
+    skipped: Mapping[str, str]
+    """The services that were left out of the experiments, each with its line in `unchecked`."""
+    has_gaps: bool
+    """True if an experiment gave no result."""
+
+    @property
+    def checked_services(self) -> list[str]:
+        """The services that start, and about which the experiments allow conclusions."""
+        if self.setup.baseline is None:
+            return []
+        unknown = self.audit_input.missing.unchecked_services
+        return [name for name in self.setup.profiles if name not in unknown]
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """The findings of a stack, classified by whether its older version had them too."""
+
+    findings: Mapping[Key, Finding]
+    """The findings of the stack itself."""
+    known: frozenset[Key] = frozenset()
+    """The keys of the findings that are not new."""
+    deploy_findings: Mapping[Key, Finding] = field(default_factory=dict)
+    """The findings of the deploy. Each replaces the stack's own finding with the same key."""
+    advice: Mapping[Key, str] = field(default_factory=dict)
+    """The advice for each finding of the deploy."""
+    caveats: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    """What was not checked, except for the skipped services that haven't changed."""
+
+    def merge_findings(self) -> dict[Key, Finding]:
+        """Return one finding per check and service, the worst first."""
+        findings = {**self.findings, **self.deploy_findings}
+        return dict(sorted(findings.items(), key=lambda item: item[1].order))
+
+    def replace_proposals(self, proposals: Mapping[Key, Proposal]) -> dict[Key, Proposal]:
+        """Return the proposals, with advice instead of a change for the findings of the deploy."""
+        pins = [proposals[key].pin for key in self.advice if key in proposals]
+        result = dict(proposals)
+        for key, proposal in proposals.items():
+            # Services that share data are pinned together, or not at all. The proposal keeps its
+            # `pin`, which withholds the changes that depend on it.
+            if proposal.pin is not None and proposal.pin in pins:
+                result[key] = replace(proposal, keys={})
+        for key, text in self.advice.items():
+            result[key] = Proposal(text, pin=proposals[key].pin if key in proposals else None)
+        return result
+
+
+def compare_versions(
+    old: AuditedVersion, new: AuditedVersion, deploy: tuple[Transition, Observation] | None
+) -> Comparison:
+    """Compare two versions of a stack.
+
+    Args:
+        old: The version given with `--against`.
+        new: The audited version.
+        deploy: The deploy from `old` to `new` and its result, or None if it changes nothing.
+    """
+    findings, known = _match_findings(old, new)
+    unchanged = _find_unchanged_skipped_services(old, new)
+    caveats = list(_describe_gaps(old, new))
+    if unchanged:
+        caveats.append(f"not checked, but unchanged: {', '.join(unchanged)}")
+    unchecked = [line for line in new.unchecked if line not in unchanged.values()]
+    unchecked += _list_unchecked_deploys(old, new)
+    deploy_findings: dict[Key, Finding] = {}
+    advice: dict[Key, str] = {}
+    if deploy is not None:
+        transition, observation = deploy
+        context = Context(transition.new, {Deploy(): observation}, Deploy())
+        for service, weakness, text in check_deploy(transition, observation):
+            key = weakness.check, service
+            if key in known and weakness.keys == UPDATE_KEY:
+                continue  # Every update of the old version got stuck too.
+            finding = build_finding(context, service, weakness, transition.build_scenario())
+            deploy_findings.setdefault(key, finding)
+            advice.setdefault(key, text)
+        caveats += (*transition.assumptions, *describe_moved_mounts(transition))
+        unchecked += _describe_unclear_results(transition, observation)
+    return Comparison(
+        findings,
+        frozenset(known - deploy_findings.keys()),
+        deploy_findings,
+        advice,
+        tuple(caveats),
+        tuple(unchecked),
+    )
+
+
+def _match_findings(
+    old: AuditedVersion, new: AuditedVersion
+) -> tuple[dict[Key, Finding], set[Key]]:
+    """Return the findings, each with a new cause if it has one, and the keys of the others."""
+    changes = pair_services(old.setup.profiles, new.setup.profiles)
+    earlier: dict[str | None, list[Finding]] = {}
+    for finding in old.findings.values():
+        earlier.setdefault(finding.service, []).extend((finding, *finding.alternatives))
+    findings, known = {}, set()
+    for key, finding in new.findings.items():
+        change = changes.get(finding.service or "")
+        before = earlier.get(finding.service if change is None else change.before.name, [])
+        candidates = (
+            candidate
+            for candidate in (finding, *finding.alternatives)
+            if candidate.severity == finding.severity and _has_new_cause(candidate, before)
+        )
+        if (newest := next(candidates, None)) is None:
+            known.add(key)
+        findings[key] = newest or finding
+    return findings, known
+
+
+def _has_new_cause(finding: Finding, earlier: Iterable[Finding]) -> bool:
+    known = [cause for old in earlier if not finding.is_worse_than(old) for cause in old.causes]
+    return not all(any(old.includes(cause) for old in known) for cause in finding.causes)
+
+
+# ── what could not be compared ───────────────────────────────────────────────────────────────
+
+
+def _find_unchanged_skipped_services(old: AuditedVersion, new: AuditedVersion) -> dict[str, str]:
+    """Return the entries of `new.skipped` that the old stack has too, with the same spec."""
+    before = {spec.name: spec for spec in old.audit_input.scenario.services}
+    return {
+        spec.name: new.skipped[spec.name]
+        for spec in new.audit_input.scenario.services
+        if spec.name in new.skipped and spec.name in old.skipped and spec == before[spec.name]
+    }
+
+
+def _list_newly_audited_services(old: AuditedVersion, new: AuditedVersion) -> list[str]:
+    """Return the audited services that the old stack has too, but that weren't audited there."""
+    skipped = {spec.name for spec in old.audit_input.scenario.services} - {*old.checked_services}
+    return [name for name in new.checked_services if name in skipped]
+
+
+def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+    if skipped := _list_newly_audited_services(old, new):
+        yield f"all findings count as new for {', '.join(skipped)}: not audited in the old stack"
+    if old.has_gaps and not new.has_gaps:
+        yield "some experiments on the old stack gave no result, so old risks may count as new"
+
+
+def _list_unchecked_deploys(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+    """Yield the changed services with data whose old version could not be simulated."""
+    skipped = _list_newly_audited_services(old, new)
+    if not skipped:
+        return
+    # A service that never ran on the real cluster has written no data.
+    never_ran: Collection[str | None] = {
+        service for check, service in old.findings if check == "never-starts"
+    }
+    profiles = build_profiles(old.audit_input)
+    for name in skipped:
+        before, after = profiles[name], new.setup.profiles[name]
+        has_data = (
+            before.storage.has_data_mount or name in old.audit_input.missing.unchecked_services
+        )
+        is_unchanged = (before.storage.data, before.spec.task.placement) == (
+            after.storage.data,
+            after.spec.task.placement,
+        )
+        if has_data and not is_unchanged and name not in never_ran:
+            yield f"whether {name} keeps its data in {_DEPLOY}: its old version was not audited"
+
+
+def _describe_unclear_results(transition: Transition, observation: Observation) -> Iterator[str]:
+    if error := observation.refusal:
+        if not is_refusal_certain(transition, error):
+            yield f"{_DEPLOY}, since a file is missing: {error}"
+        return
+    if observation.incomplete_reason:
+        yield f"{_DEPLOY}: {observation.incomplete_reason}"
+        return
+    for name, effect in observation.services.items():
+        change = transition.changes.get(name)
+        if change is None or change.before.spec == change.after.spec:
+            continue
+        if effect.pending and not is_placement_certain(transition, change.after):
+            yield f"{_DEPLOY}: {name}: {effect.pending}; describe your nodes with --on"
+        elif not (effect.pending or is_unallocated(effect) or effect.update in ("", "completed")):
+            yield f"{_DEPLOY}: the update of {name} ends in state {effect.update}"

@@ -1,0 +1,91 @@
+"""Relates the services of an audit to the stack files that define them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from simswarm.files.problems import Place
+from simswarm.scenario.loading.stack_files import LoadedStack, Source
+from simswarm.scenario.model.stack import Stack
+
+ValueT = TypeVar("ValueT")
+
+
+@dataclass(frozen=True)
+class StackOrigin:
+    """One stack of an audit, as the user wrote it."""
+
+    name: str
+    """The stack name that prefixes its services, or "" if they have the names in its files."""
+    sources: Sequence[Source]
+    keys: Mapping[str, str]
+    """The key of each service in the files, by the service's name in the audit."""
+    version: str | None
+    """The `version` of its first file."""
+    variables: frozenset[str]
+    """The names of the variables that its files use."""
+
+    @property
+    def files(self) -> list[str]:
+        """The paths of its files, in the order in which they are merged."""
+        return list(dict.fromkeys(source.document.file for source in self.sources))
+
+    def select(self, by_service: Mapping[str, ValueT]) -> dict[str, ValueT]:
+        """Return the entries for the services of this stack, under their keys in its files."""
+        return {self.keys[name]: value for name, value in by_service.items() if name in self.keys}
+
+    def locate_key(self, service: str | None, *keys: str) -> Place:
+        """Return the source location of a service's key, or of the service if the key is absent."""
+        path = ("services", *([self.keys.get(service, service)] if service else []), *keys)
+        # Of the files that have the whole path the last one counts, but it only adds to a service.
+        ordered = self.sources[::-1] if keys else self.sources
+        source = max(
+            ordered,
+            key=lambda candidate: _count_existing_path_keys(
+                candidate.document.data, (*candidate.base, *path)
+            ),
+        )
+        full_path = (*source.base, *path)
+        if keys and _count_existing_path_keys(source.document.data, full_path) < len(full_path):
+            return self.locate_key(service)
+        return source.document.place(full_path, key=True)
+
+
+def build_stack_origin(stack: Stack, loaded: LoadedStack) -> StackOrigin:
+    """Return the origin of one of a scenario's initial stacks."""
+    version = stack.content.get("version")
+    return StackOrigin(
+        name="" if loaded.namespace is None else loaded.namespace.name,
+        sources=loaded.sources,
+        keys={spec.name: spec.name.removeprefix(loaded.prefix) for spec in stack.services},
+        version=None if version is None else str(version),
+        variables=stack.variables,
+    )
+
+
+def find_origin(origins: Sequence[StackOrigin], service: str | None) -> StackOrigin:
+    """Return the stack of a service, or the first stack for a finding about the swarm itself."""
+    return next((origin for origin in origins if service in origin.keys), origins[0])
+
+
+def parse_minor_version(version: str | None) -> int:
+    """Return the minor number of a Compose file version; a file without one may use every key.
+
+    A plain `3` means 3.0, as in older Docker clients.
+    """
+    if version is None:
+        return sys.maxsize
+    minor = str(version).partition(".")[2]
+    return int(minor) if minor.isdecimal() else 0
+
+
+def _count_existing_path_keys(data: Any, path: Sequence[str | int]) -> int:
+    """Return the number of leading keys of `path` that exist in the nested mapping `data`."""
+    for depth, key in enumerate(path):
+        if not isinstance(data, Mapping) or key not in data:
+            return depth
+        data = data[key]
+    return len(path)

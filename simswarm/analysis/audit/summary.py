@@ -1,0 +1,152 @@
+"""Condenses the findings of an audit into what an operator needs to read, and decides the verdict.
+
+A report has one finding per check and service. A summary has one group of findings per cause. The
+text report and the HTML page both render a summary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+from simswarm.analysis.audit.checks.weakness import SEVERITIES, Severity
+from simswarm.analysis.audit.report import Entry, Report
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
+
+Verdict = Literal["pass", "fail", "undecided"]
+Default = Literal["update", "replicas"]
+"""A default of Docker that causes the same findings for every service that keeps it."""
+
+
+@dataclass(frozen=True)
+class Threshold:
+    """The rule that decides which findings fail an audit."""
+
+    severity: Severity = "outage"
+    """The lowest severity that fails."""
+    is_strict: bool = False
+    """True if limitations fail too."""
+
+    def is_exceeded_by(self, entry: Entry) -> bool:
+        """Return True if a finding fails the audit."""
+        is_severe = SEVERITIES.index(entry.finding.severity) <= SEVERITIES.index(self.severity)
+        counts = entry.is_actionable or self.is_strict
+        return is_severe and counts and entry.is_new and not entry.accepted
+
+
+@dataclass(frozen=True)
+class Group:
+    """The findings that have one cause, worst first."""
+
+    entries: tuple[Entry, ...]
+    default: Default | None = None
+    """The default of Docker that is the cause, if any."""
+
+    @property
+    def severity(self) -> Severity:
+        """The severity of the worst finding."""
+        return self.entries[0].finding.severity
+
+    @property
+    def checks(self) -> list[str]:
+        """The names of the findings' checks."""
+        return list(dict.fromkeys(entry.finding.check for entry in self.entries))
+
+    @property
+    def services(self) -> list[str]:
+        """The names of the affected services."""
+        names = (entry.finding.service for entry in self.entries)
+        return list(dict.fromkeys(name for name in names if name is not None))
+
+
+@dataclass(frozen=True)
+class Summary:
+    """The findings of an audit, grouped by cause. Each finding is in exactly one group."""
+
+    problems: tuple[Group, ...]
+    """The actionable findings, worst first. Within a severity, Docker's defaults come last."""
+    limitations: tuple[Group, ...]
+    """The findings that no safe change to the stack file removes, grouped by their `advice`."""
+    not_new: tuple[Group, ...]
+    """The actionable findings that the stack given with `--against` has too."""
+    accepted: tuple[Group, ...]
+    """The accepted findings, grouped by the user's reason."""
+    unchecked: int
+    verdict: Verdict
+
+    def counts(self) -> str:
+        """Return the number of groups of each kind, such as `2 outages, 1 accepted`."""
+        severities = [group.severity for group in self.problems]
+        counts = (
+            (severities.count("data"), "data loss", "data losses"),
+            (severities.count("outage"), "outage", "outages"),
+            (severities.count("blip"), "blip", "blips"),
+            (len(self.limitations), "limitation", "limitations"),
+            (len(self.not_new), "not new", "not new"),
+            (len(self.accepted), "accepted", "accepted"),
+            (self.unchecked, "not checked", "not checked"),
+        )
+        parts = [plural(count, noun, nouns) for count, noun, nouns in counts if count]
+        return ", ".join(parts) or "no findings"
+
+
+def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
+    """Group the findings of a report by cause, and decide its verdict under `threshold`."""
+    accepted = [entry for entry in report.entries if entry.accepted]
+    remaining = [entry for entry in report.entries if not entry.accepted]
+    limitations = [entry for entry in remaining if not entry.is_actionable]
+    actionable = [entry for entry in remaining if entry.is_actionable]
+    return Summary(
+        problems=_group_by_cause(report, [entry for entry in actionable if entry.is_new]),
+        limitations=_group_by(limitations, lambda entry: entry.advice),
+        not_new=_group_by_cause(report, [entry for entry in actionable if not entry.is_new]),
+        accepted=_group_by(accepted, lambda entry: entry.accepted),
+        unchecked=len(report.unchecked),
+        verdict=_decide_verdict(report, threshold or Threshold()),
+    )
+
+
+def _decide_verdict(report: Report, threshold: Threshold) -> Verdict:
+    if any(threshold.is_exceeded_by(entry) for entry in report.entries):
+        return "fail"
+    return "undecided" if report.unchecked or report.is_interrupted else "pass"
+
+
+def _group_by(entries: Iterable[Entry], key: Callable[[Entry], Hashable]) -> tuple[Group, ...]:
+    groups: dict[Hashable, list[Entry]] = {}
+    for entry in entries:
+        groups.setdefault(key(entry), []).append(entry)
+    return tuple(Group(tuple(members)) for members in groups.values())
+
+
+def _group_by_cause(report: Report, entries: Iterable[Entry]) -> tuple[Group, ...]:
+    def get_cause(entry: Entry) -> Hashable:
+        return _find_default(report, entry) or (entry.finding.severity, entry.finding.cause)
+
+    groups = [
+        Group(group.entries, _find_default(report, group.entries[0]))
+        for group in _group_by(entries, get_cause)
+    ]
+    # Nearly every stack has the findings that follow from defaults; they must not bury the others.
+    groups.sort(key=lambda group: (SEVERITIES.index(group.severity), group.default is not None))
+    return tuple(groups)
+
+
+def _find_default(report: Report, entry: Entry) -> Default | None:
+    """Return the default of Docker that causes a finding, or None if it has another cause."""
+    finding = entry.finding
+    profile = report.profiles.get(finding.service or "")
+    if profile is None:
+        return None
+    update = profile.spec.update or UpdateConfig()
+    match finding.check:
+        case "broken-release" if update.failure_action == FailureAction.PAUSE:
+            return "update"
+        case "deploy-loses-requests":
+            is_configured = update.order == UpdateOrder.START_FIRST and profile.has_health_check
+            return None if is_configured else "update"
+        case "single-replica" | "patching" if finding.severity == "blip":
+            return "replicas" if profile.tasks == 1 else None
+    return None

@@ -1,0 +1,104 @@
+"""Writes the override files of `simswarm audit --fix`, one for each stack."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from simswarm.analysis.audit.audit_input import AuditInput
+from simswarm.analysis.audit.earlier_override import EarlierOverride, read_earlier_override
+from simswarm.analysis.audit.formatting import format_label_commands, format_override_file
+from simswarm.analysis.audit.report import Report
+from simswarm.analysis.audit.saving import save_generated_file
+from simswarm.analysis.audit.stack_origin import StackOrigin
+from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import print_detail, warn
+
+_CHECK_NAMES = "docker stack ls    # check the names: under a new name, a stack starts empty"
+
+
+@dataclass(frozen=True)
+class OverrideFile:
+    """The file that receives the fixes for one stack."""
+
+    origin: StackOrigin
+    path: Path
+
+    @property
+    def deployed_files(self) -> list[str]:
+        """The stack's files, followed by this one."""
+        return list(dict.fromkeys((*self.origin.files, str(self.path))))
+
+    @property
+    def deploy_command(self) -> str:
+        """The command that deploys the stack with its fixes."""
+        options = " ".join(f"-c {shlex.quote(file)}" for file in self.deployed_files)
+        return f"docker stack deploy {options} {self.origin.name or 'STACK'}"
+
+    def read_earlier(self) -> EarlierOverride:
+        """Return the settings in the file that an earlier audit has written to this path."""
+        return read_earlier_override(self.path, self.origin.name)
+
+
+def plan_override_files(audit_input: AuditInput, fix: Path | None) -> list[OverrideFile]:
+    """Return the override file of each stack, for the value of `--fix`.
+
+    For several stacks, `fixes.yml` stands for `fixes.STACK.yml`, and `DIR` for `DIR/fixes.yml`.
+    """
+    origins = audit_input.origins
+    if fix is None:
+        return []
+    if len(origins) == 1:
+        return [OverrideFile(origins[0], fix)]
+    if not all(origin.name for origin in origins):
+        raise InvalidUsage("--fix needs the stack files: simswarm audit a.yml b.yml --on SCENARIO")
+    if os.path.isdir(fix) or fix.suffix not in (".yml", ".yaml"):
+        fix /= "fixes.yml"
+    return [OverrideFile(origin, fix.with_stem(f"{fix.stem}.{origin.name}")) for origin in origins]
+
+
+def read_earlier_labels(files: Sequence[OverrideFile]) -> dict[str, str]:
+    """Return the node label to which each service is pinned in the files that will be replaced."""
+    return {name: label for file in files for name, label in file.read_earlier().labels.items()}
+
+
+def write_override_files(
+    report: Report, audit_input: AuditInput, files: Sequence[OverrideFile], nodes: Mapping[str, str]
+) -> None:
+    """Write the fixes, and print the commands that deploy them.
+
+    Raises:
+        FailedPrecondition: A file would lose a setting that protects data; none is written then.
+    """
+    changes, earlier = report.changes, [file.read_earlier() for file in files]
+    for override in earlier:
+        override.require_data_protection_kept(audit_input, changes)
+    for file, override in zip(files, earlier, strict=True):
+        text = format_override_file(report, file.origin, file.deploy_command, nodes)
+        save_generated_file(file.path, text)
+        for warning in override.describe_new_labels(changes):
+            warn(f"warning: {warning}")
+    paths, is_several = ", ".join(str(file.path) for file in files), len(files) > 1
+    if not changes.override:
+        print_detail(f"wrote {paths}, without any fix")
+        return
+    print_detail(f"wrote {paths}; to deploy {'them' if is_several else 'it'}:")
+    commands = [_CHECK_NAMES] if is_several else []
+    commands += format_label_commands(changes.pins, nodes, has_full_names=is_several)
+    commands += [file.deploy_command for file in files if file.origin.select(changes.override)]
+    for command in commands:
+        print_detail(f"  {command}", wrap=False)
+    if is_several:
+        print_detail("to audit the stacks with their fixes, add your options to:")
+        print_detail(f"  {_format_audit_command(files)}", wrap=False)
+
+
+def _format_audit_command(files: Sequence[OverrideFile]) -> str:
+    words = ["simswarm", "audit"]
+    words += [f"{file.origin.name}={','.join(file.deployed_files)}" for file in files]
+    for file in files:
+        words += ["--against", f"{file.origin.name}={','.join(file.origin.files)}"]
+    return shlex.join(words)

@@ -1,0 +1,312 @@
+"""Replaces the variables of a stack file that are not set, so that a fresh checkout can be audited.
+
+Each use of a variable is replaced on its own, with something that is valid in its position:
+
+- In text, such as a label or a name, `${DOMAIN}` becomes `unset-domain`.
+- In a port, the variable becomes a number.
+- Any other setting is omitted, so that Docker's default applies.
+
+Invariant: a placeholder depends only on names in the file, so that two versions of a stack get the
+same placeholders. It is written into the stack's content, and never becomes a variable.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from typing import Any, NamedTuple
+
+from simswarm.docker.compose.variables import list_unset_variables, replace_unset_variables
+from simswarm.docker.compose.yaml import NonStringKeyMapping
+
+_PREFIX = "unset-"
+_MAX_NAME_LENGTH = 18
+"""The longest variable name that a placeholder spells out. Object names have 63 characters."""
+_PORTS = range(20_000, 30_000)
+"""The placeholder ports. Swarm assigns ports above this range itself."""
+_TEXT_KEYS = (
+    *(("environment",), ("labels",), ("deploy", "labels"), ("command",), ("entrypoint",)),
+    *(("healthcheck", "test"), ("env_file",), ("hostname",), ("logging", "options")),
+)
+_INDIVISIBLE_KEYS = ("ulimits", "preferences", "generic_resources", "credential_spec", "ipam")
+"""The keys whose values are invalid without one of their parts."""
+_REGISTRY_VARIABLE = re.compile("REGISTRY|MIRROR|PROXY", re.IGNORECASE)
+_LOCAL_NETWORKS = ("host", "bridge", "none")
+_GAP = "\0"
+"""Marks the position of an unset variable in a string."""
+
+Keys = tuple[str, ...]
+
+
+class Effect(Enum):
+    """The information that a stack loses with an unset variable."""
+
+    TEXT = auto()
+    """Only a name, a number or a text, for which a placeholder serves as well."""
+    SETTING = auto()
+    """The value of a setting, which is omitted."""
+    NETWORK = auto()
+    """The name of a network, which decides whether services can reach each other."""
+    IMAGE = auto()
+    """The program that a service runs."""
+    MOUNT = auto()
+    """The place where a service stores its data."""
+    CONSTRAINT = auto()
+    """The nodes on which a service can run."""
+
+
+class UnsetVariable(NamedTuple):
+    """A use of a variable that has neither a value nor a default."""
+
+    name: str
+    effect: Effect
+    service: str | None = None
+    keys: Keys = ()
+    """The path of the use below the service, without list indexes."""
+
+
+class _Omitted(Enum):
+    """The replacement of a value that is removed from the file."""
+
+    VALUE = auto()
+
+
+def fill_unset_variables(
+    contents: Sequence[Mapping[str, Any]], environment: Mapping[str, str], stack: str | None
+) -> tuple[list[Mapping[str, Any]], list[UnsetVariable]]:
+    """Return the files of a stack without unset variables, and the uses that were replaced.
+
+    Malformed parts of the files are left for the loader to report. The name `stack` keeps the
+    published ports apart from those of other stacks.
+    """
+    filler = _Filler(contents, environment, stack)
+    return [filler.fill(content, ()) for content in contents], filler.uses
+
+
+def _format_placeholder(variable: str) -> str:
+    if variable.upper().endswith("PORT"):
+        return str(_choose_port(variable))
+    name = variable.lower().replace("_", "-").strip("-")
+    if not 0 < len(name) <= _MAX_NAME_LENGTH:
+        name = f"{name[:9]}{zlib.crc32(variable.encode()):08x}"
+    return _PREFIX + name
+
+
+def _choose_port(name: str) -> int:
+    return _PORTS[zlib.crc32(name.encode()) % len(_PORTS)]
+
+
+def _split_outside_variables(text: str, separator: str) -> list[str]:
+    """Split a string at a character, except within `${…}`."""
+    parts = [""]
+    for token in re.findall(r"\$\{[^}$]*\}|.", text, re.DOTALL):
+        if token == separator:
+            parts.append("")
+        else:
+            parts[-1] += token
+    return parts
+
+
+def _list_entries(contents: Sequence[Mapping[str, Any]], section: str) -> list[tuple[str, Any]]:
+    """Return the entries of a top-level section in all files; an empty entry becomes `{}`."""
+    return [
+        (name, entry if isinstance(entry, dict) else {})
+        for content in contents
+        if isinstance(content.get(section), dict)
+        for name, entry in content[section].items()
+    ]
+
+
+class _Filler:
+    """Copies the files of one stack, and records each unset variable that it replaces."""
+
+    def __init__(
+        self,
+        contents: Sequence[Mapping[str, Any]],
+        environment: Mapping[str, str],
+        stack: str | None,
+    ) -> None:
+        self._environment, self._stack = environment, stack
+        self.uses: list[UnsetVariable] = []
+        self._networks = [
+            str(name)
+            for name, network in _list_entries(contents, "networks")
+            if network.get("name", name) not in _LOCAL_NETWORKS
+        ]
+        self._unlocated_volumes = {
+            name: variables
+            for name, volume in _list_entries(contents, "volumes")
+            if (variables := self._list_location_variables(volume))
+        }
+        """The volumes whose location is unknown, each with the unset variables that decide it."""
+
+    def fill(self, value: Any, path: Keys) -> Any:
+        """Return a copy of the value at `path` without unset variables, or `_Omitted.VALUE`."""
+        match path, value:
+            case ("services", _, "volumes"), list():
+                return [mount for mount in value if self._is_mount_known(mount, path)]
+            case ("volumes", name, "driver" | "driver_opts"), _ if name in self._unlocated_volumes:
+                return self._omit(value, path)
+            case _ if len(path) > 2 and not self._list_unset(value):
+                return value
+            case ("services", _, "networks"), list():
+                return self._fill_networks(value, path)
+            case ("services", _, "secrets" | "configs"), {"source": source} if self._list_unset(
+                source
+            ):
+                return self._omit(value, path)
+            case (*_, key), _ if key in _INDIVISIBLE_KEYS and len(path) > 2:
+                return self._omit(value, path)
+            case _, dict() if not isinstance(value, NonStringKeyMapping):
+                return self._fill_mapping(value, path)
+            case _, list():
+                items = (self.fill(item, path) for item in value)
+                return [item for item in items if item is not _Omitted.VALUE]
+            case _, str() if self._list_unset(value):
+                return self._fill_string(value, path)
+        return value
+
+    def _fill_mapping(self, mapping: Mapping[str, Any], path: Keys) -> dict[str, Any]:
+        items = ((key, self.fill(item, (*path, key))) for key, item in mapping.items())
+        filled = {key: item for key, item in items if item is not _Omitted.VALUE}
+        is_external_unset = "external" in mapping and "external" not in filled
+        if is_external_unset and filled.keys() <= {"name"}:
+            filled["external"] = True  # The stack doesn't say how to create the object.
+        return filled
+
+    def _fill_string(self, text: str, path: Keys) -> str | int | _Omitted:
+        match path:
+            case ("services", _, "image"):
+                return self._fill_image(text, path)
+            case ("services", service, "ports"):
+                self._record(text, path, Effect.TEXT)
+                return self._fill_port_mapping(text, service)
+            case ("services", service, "ports", "published" | "target"):
+                self._record(text, path, Effect.TEXT)
+                return _choose_port(f"{self._stack} {service} {text}")
+            case ("services", _, "deploy", "placement", "constraints"):
+                return self._omit(text, path, Effect.CONSTRAINT)
+            case ("services", _, "command" | "entrypoint") if self._mark_gaps(text) == _GAP:
+                return self._omit(text, path)
+            case ("services", _, "networks", _, "aliases"):
+                return self._fill_text(text, path)
+            case ("services", _, *keys) if any(
+                tuple(keys[: len(prefix)]) == prefix for prefix in _TEXT_KEYS
+            ):
+                return self._fill_text(text, path)
+            case (_, _, "name" | "file") | (_, _, "external", "name"):
+                return self._fill_text(text, path)
+            case ("volumes", _, "driver_opts", _):
+                return self._fill_text(text, path)
+        return self._omit(text, path)
+
+    def _fill_text(self, text: str, path: Keys) -> str:
+        # A list has `KEY=VALUE` where a mapping has the value below the key.
+        assignment = self._mark_gaps(text if "=" in text else f"{path[-1]}={text}")
+        key, _, value = assignment.partition("=")
+        is_network = path[0] == "networks" or key.endswith(".network")
+        self._record(text, path, Effect.NETWORK if is_network else Effect.TEXT)
+        if value == _GAP and _GAP not in key:
+            if path[2] == "environment":  # An image ignores an empty variable, such as PGDATA.
+                return self._replace(text, "")
+            if key.endswith(".enable"):
+                return self._replace(text, "true")
+        if value == _GAP and key.endswith(".port"):
+            return replace_unset_variables(
+                text, self._environment, lambda name: str(_choose_port(name))
+            )
+        return replace_unset_variables(text, self._environment, _format_placeholder)
+
+    def _fill_image(self, text: str, path: Keys) -> str:
+        reference, *digest = _split_outside_variables(text, "@")
+        *prefixes, last = _split_outside_variables(reference, "/")
+        name, *tag = _split_outside_variables(last, ":")
+        # In `${REGISTRY}postgres`, the variable ends with a slash or is empty.
+        variables, marked = self._list_unset(name), self._mark_gaps(name)
+        is_prefixed = re.fullmatch(f"{_GAP}[a-z][^{_GAP}]*", marked) is not None
+        if is_prefixed and _REGISTRY_VARIABLE.search(variables[0]):
+            name = self._replace(name, "")
+        self._record(name, path, Effect.IMAGE)
+        self._record(text, path, Effect.TEXT)
+
+        def fill_part(part: str) -> str:
+            unset = self._list_unset(part)
+            return _format_placeholder(unset[0]) if unset else part
+
+        image = "/".join(map(fill_part, (*prefixes, name)))
+        if not any(map(self._list_unset, digest)):
+            return "@".join((":".join((image, *map(fill_part, tag))), *digest))
+        return ":".join((image, *map(fill_part, tag or digest)))
+
+    def _fill_port_mapping(self, text: str, service: str) -> str:
+        """Fill `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, dropping the unused address."""
+        mapping, *protocol = _split_outside_variables(text, "/")
+        *published, target = _split_outside_variables(mapping, ":")[-2:]
+        if self._list_unset(published):
+            is_range = "-" in self._mark_gaps(target) and not self._list_unset(target)
+            port = _choose_port(f"{self._stack} {service} {text}")
+            published = [] if is_range else [str(port)]
+        if unset := self._list_unset(target):
+            target = str(_choose_port(unset[0]))
+        known_protocol = [] if self._list_unset(protocol) else protocol
+        return "/".join((":".join((*published, target)), *known_protocol))
+
+    def _fill_networks(self, names: Sequence[Any], path: Keys) -> list[Any]:
+        """Attach a service to every network that a name with an unset variable could mean."""
+        self._record(names, path, Effect.NETWORK)
+        filled = [name for name in names if not self._list_unset(name)]
+        for name in names:
+            if isinstance(name, str) and self._list_unset(name):
+                prefix, *_, suffix = self._mark_gaps(name).split(_GAP)
+                filled += [
+                    network
+                    for network in dict.fromkeys(self._networks)
+                    if network.startswith(prefix) and network.endswith(suffix)
+                    if network not in filled
+                ]
+        return filled
+
+    def _is_mount_known(self, mount: Any, path: Keys) -> bool:
+        """Return False, and record the reason, if a mount or its volume has an unset variable."""
+        source = mount.get("source") if isinstance(mount, dict) else str(mount).partition(":")[0]
+        variables = [*self._list_unset(mount), *self._unlocated_volumes.get(str(source), ())]
+        self.uses += [UnsetVariable(name, Effect.MOUNT, path[1], path[2:]) for name in variables]
+        return not variables
+
+    def _list_location_variables(self, volume: Mapping[str, Any]) -> list[str]:
+        """Return the unset variables that decide where a volume's data is stored."""
+        options = volume.get("driver_opts")
+        options = options if isinstance(options, dict) else {}
+        deciding = [volume.get("driver"), options.get("type")]
+        if not str(options.get("type")).startswith(("nfs", "cifs", "tmpfs")):
+            deciding.append(options.get("device"))
+        return self._list_unset(deciding)
+
+    def _omit(self, value: Any, path: Keys, effect: Effect = Effect.SETTING) -> _Omitted:
+        self._record(value, path, effect)
+        return _Omitted.VALUE
+
+    def _record(self, value: Any, path: Keys, effect: Effect) -> None:
+        service, keys = (path[1], path[2:]) if path[0] == "services" and path[1:] else (None, ())
+        self.uses += [
+            UnsetVariable(name, effect, service, keys) for name in self._list_unset(value)
+        ]
+
+    def _list_unset(self, value: Any) -> list[str]:
+        """Return the unset variables anywhere in a value."""
+        match value:
+            case str():
+                return list_unset_variables(value, self._environment)
+            case dict():
+                return self._list_unset(list(value.values()))
+            case list():
+                return [name for item in value for name in self._list_unset(item)]
+        return []
+
+    def _replace(self, text: str, replacement: str) -> str:
+        return replace_unset_variables(text, self._environment, lambda _: replacement)
+
+    def _mark_gaps(self, text: str) -> str:
+        return self._replace(text, _GAP)

@@ -1,0 +1,19 @@
+"""The model for the settings that a stack file can contain under `x-simswarm`."""
+
+from collections.abc import Mapping
+
+from pydantic import Field
+
+from simswarm.scenario.grammar.forms import FrozenModel
+from simswarm.scenario.grammar.quantities import Text
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.model.audit import AuditSettings
+from simswarm.scenario.model.images import ImageBehaviour
+
+
+class StackSettings(FrozenModel):
+    """The sections of a scenario that `simswarm audit` also reads from a stack file."""
+
+    audit: AuditSettings = AuditSettings()
+    applications: Mapping[Text, Application] = Field(default_factory=dict)
+    images: Mapping[str, ImageBehaviour] = Field(default_factory=dict)

@@ -1,0 +1,104 @@
+"""Finds the services that a container refers to by name, but shares no network with.
+
+Invariant: a name is reported only if the container almost certainly has to connect to it. The
+inference of calls in `inference.py` is more inclusive, because a missed call gives a wrong PASS.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from simswarm.scenario.host_names import Mention, normalize_key
+from simswarm.scenario.inference import find_used_hosts
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.model.image_names import repository
+from simswarm.swarm.model.networks import extract_service_name
+
+_ADDRESS_KEY = re.compile(
+    r"._HOST|HOSTS|.HOST(NAME)?$|ADDR|UR[LI]|ENDPOINT|UPSTREAM|DSN|CONNECTION_?STRING"
+    r"|(?<!WEB_)(?<!APP_)(?<!HTTP_)SERVERS?$"
+)
+"""Variables in which a bare word is a host. In `CACHE_BACKEND=redis` it is a kind of program."""
+_ADDRESS_FLAG = r"(^|\s)(-h|-z\w*|-\S*(host|addr|server|url)[\w-]*)[ =]"
+_BROWSER_KEY = re.compile(
+    r"^(VITE|REACT_APP|VUE_APP|NG_APP|GATSBY)_|^(APP|NEXTAUTH)_URL$|ROOT_URL|SERVER_NAME"
+    r"|(^|_)(BROWSER|EXTERNAL|FRONTEND|(WEB)?SITE|REDIRECT|CALLBACK|LINK|ISSUER|AUDIENCE)(_|$)"
+)
+"""Variables with an address that the container only passes on to its clients."""
+_OPTIONAL_KEY = re.compile(
+    r"(^|_)(OPTIONAL|FALLBACK|OTEL|OTLP|JAEGER|ZIPKIN|TRAC(E|ES|ING)|TELEMETRY|APM|DD|SENTRY"
+    r"|STATSD|METRICS|LOG(S|GING|STASH)?|SYSLOG|LOKI|FLUENTD?|E?MAIL(ER)?|SMTP)(_|$)"
+)
+"""Variables with the address of a service without which a program still serves requests."""
+
+
+def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
+    """Yield each reference to a service that the caller needs, but whose name it can't resolve."""
+    if not caller.names or caller.spec.task.container.options.dns_search:
+        return  # Names are resolved outside the swarm, where any name may exist.
+    mentions = list(find_used_hosts(caller, caller.spec, services))
+    # One member of a list of hosts is usually enough.
+    working_settings = {
+        mention.setting for mention in mentions if _can_resolve(caller, mention.host, services)
+    }
+    for mention in mentions:
+        if (
+            mention.setting not in working_settings
+            and _is_required_address(caller, mention)
+            and not _is_meant_for_another_program(caller, mention, services)
+        ):
+            yield mention
+
+
+def _can_resolve(caller: KnownService, host: str, services: Services) -> bool:
+    if services.resolve_from_caller(host, caller) or caller in services.find_by_name_or_alias(host):
+        return True
+    extra_hosts = (line.split()[-1] for line in caller.spec.task.container.options.hosts)
+    hostnames = (
+        service.spec.task.container.hostname
+        for service in services
+        if service.shares_network(caller)
+    )
+    return host.lower() in map(str.lower, (*extra_hosts, *hostnames))
+
+
+def _is_required_address(caller: KnownService, mention: Mention) -> bool:
+    if "." in extract_service_name(mention.host):
+        return False  # An alias such as auth.example.com is in the public DNS too.
+    is_bare_word = mention.address == mention.host and not mention.host.startswith("tasks.")
+    if mention.place == "command":
+        container = caller.spec.task.container
+        command = " ".join((*container.command, *container.args))
+        flags = re.findall(rf"(-[\w.-]+)[ =]{re.escape(mention.address)}", command)
+        keys = [normalize_key(flag) for flag in flags]
+        is_address = re.search(_ADDRESS_FLAG + re.escape(mention.host), command) is not None
+    else:
+        keys = [normalize_key(mention.place)]
+        is_address = _ADDRESS_KEY.search(keys[0]) is not None
+    if any(_BROWSER_KEY.search(key) or _OPTIONAL_KEY.search(key) for key in keys):
+        return False
+    return is_address or not is_bare_word
+
+
+def _is_meant_for_another_program(
+    caller: KnownService, mention: Mention, services: Services
+) -> bool:
+    """Return True if the variable seems to come from an `env_file` for the whole stack.
+
+    This is the case if a different program gets several of the caller's variables, including this
+    one, and can reach the host.
+    """
+    own = caller.spec.task.container
+    for other in services:
+        container = other.spec.task.container
+        common = {entry.partition("=")[0] for entry in set(own.env) & set(container.env)}
+        if (
+            mention.place in common
+            and len(common) > 1
+            and repository(container.image) != repository(own.image)
+            and other not in services.find_by_name_or_alias(mention.host)
+            and services.resolve_from_caller(mention.host, other)
+        ):
+            return True
+    return False

@@ -1,0 +1,28 @@
+"""Checks the invariants in every experiment that an audit test runs in its own process.
+
+An audit saves that time. But its experiments are unusual scenarios, which may reveal a bug in the
+simulator.
+"""
+
+import pytest
+
+from simswarm.analysis.audit import observation
+from simswarm.runner.runner import ScenarioRunner
+
+
+class CheckedRunner(ScenarioRunner):
+    def __init__(self, scenario, **options):
+        super().__init__(scenario, **options | {"checks_invariants": True})
+
+    def finish(self, *arguments, **options):
+        run = super().finish(*arguments, **options)
+        assert run.invariants
+        assert {item.name: item.violations for item in run.invariants if item.violations} == {}
+        return run
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _check_invariants():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(observation, "ScenarioRunner", CheckedRunner)
+        yield

@@ -1,0 +1,119 @@
+"""Which findings are new in an audit with `--against`."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from simswarm.analysis.audit.audit_input import read_audit_input
+from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.input_options import InputOptions
+from simswarm.analysis.audit.report import Report
+from simswarm.cli.app import run
+from simswarm.scenario.loading.write import format_scenario_data
+from tests.analysis.audit.audited import InProcess
+
+INPUTS = Path(__file__).parent / "inputs"
+ROWS = "rows:/var/lib/postgresql/data"
+DB = {"image": "postgres:16", "volumes": [ROWS]}
+PINNED = DB | {"deploy": {"placement": {"constraints": ["node.hostname == w1"]}}}
+APP = {"image": "app:1", "volumes": ["rows:/uploads"]}
+
+
+def write_stack(file: Path, services: dict, **sections) -> Path:
+    file.parent.mkdir(exist_ok=True)
+    stack = {"services": services, "volumes": {"rows": {}, "other": {}}, **sections}
+    file.write_text(format_scenario_data(stack))
+    return file
+
+
+def compare(folder: Path, old: dict, new: dict) -> Report:
+    old_file, file = write_stack(folder / "old.yml", old), write_stack(folder / "stack.yml", new)
+    options = InputOptions(nodes=2)
+    against = read_audit_input([old_file], options, [file])
+    return Auditor(InProcess()).audit(read_audit_input([file], options), against)
+
+
+def list_new_checks(report: Report) -> list[str]:
+    return [entry.finding.check for entry in report.entries if entry.is_new and entry.is_actionable]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({"db": DB}, {"db": DB | {"image": "postgres:16.4"}}),
+        ({"db": DB | {"volumes": []}}, {"db": DB}),
+        ({"app": APP}, {"renamed": APP}),
+    ],
+    ids=["new tag", "first volume", "renamed service"],
+)
+def test_a_risk_that_the_old_stack_had_too_is_not_new(tmp_path, old, new):
+    report = compare(tmp_path, old, new)
+    assert report.entries
+    assert not list_new_checks(report)
+    assert not report.unchecked
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(APP, APP | {"volumes": ["rows:/uploads", "other:/avatars"]}), (PINNED, DB)],
+    ids=["second unpinned volume", "removed pin"],
+)
+def test_another_cause_of_data_loss_is_new(tmp_path, old, new):
+    assert list_new_checks(compare(tmp_path, {"db": old}, {"db": new})) == ["data-left-behind"]
+
+
+@pytest.mark.slow
+def test_a_loss_in_the_deploy_replaces_the_old_risk_and_gets_no_override(tmp_path):
+    report = compare(tmp_path, {"db": DB}, {"db": DB | {"volumes": [f"other{ROWS[4:]}"]}})
+    (entry,) = (entry for entry in report.entries if entry.finding.check == "data-left-behind")
+    assert entry.finding.message == "this deploy starts db without its data"
+    assert (entry.is_new, entry.is_actionable, entry.fix) == (True, True, None)
+    assert "copy the data" in entry.advice
+    assert not report.changes.override
+
+
+@pytest.mark.slow
+def test_a_service_that_was_not_audited_in_the_old_stack_is_named(tmp_path):
+    report = compare(tmp_path, {"db": PINNED | {"volumes": ["${DATA}:/data"]}}, {"db": PINNED})
+    assert any("not audited in the old stack" in caveat for caveat in report.caveats)
+    assert [line.split(" in ")[0] for line in report.unchecked] == ["whether db keeps its data"]
+
+
+def test_a_skipped_service_leaves_the_audit_undecided_only_if_it_has_changed(tmp_path):
+    policy = {"restart_policy": {"condition": "on-failure"}}
+    old = {"migrate": {"image": "app:1", "command": "manage.py migrate", "deploy": policy}}
+    report = compare(tmp_path, old, old)
+    assert (report.unchecked, report.caveats) == ((), ("not checked, but unchanged: migrate",))
+    assert compare(tmp_path, old, {"migrate": old["migrate"] | {"image": "app:2"}}).unchecked
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["same-label/wiki/stack.yml", "host-port.yml"])
+def test_the_fixes_of_an_audit_pass_against_the_original(tmp_path, monkeypatch, name):
+    shutil.copy(INPUTS / name, tmp_path / "stack.yml")
+    monkeypatch.chdir(tmp_path)
+    options = ["--nodes", "2", "-j", "1"]
+    assert run(["audit", "stack.yml", "--fix", "fixes.yml", *options]) == 1
+    assert run(["audit", "stack.yml,fixes.yml", "--against", "stack.yml", *options]) == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "has_own_file", "expected"),
+    [("old.yml", True, "CURRENT"), ("stack.yml", False, "CURRENT"), ("stack.yml", True, "OLD")],
+)
+def test_paths_in_an_old_file_are_relative_to_the_current_one_unless_it_is_in_a_checkout(
+    tmp_path, name, has_own_file, expected
+):
+    services = {"app": {"image": "app:1", "env_file": "app.env"}}
+    current = write_stack(tmp_path / "project" / "stack.yml", services)
+    old = write_stack(tmp_path / "elsewhere" / name, services)
+    (current.parent / "app.env").write_text("CURRENT=1\n")
+    if has_own_file:
+        (old.parent / "app.env").write_text("OLD=1\n")
+    (spec,) = read_audit_input([old], InputOptions(), [current]).scenario.services
+    assert [variable.partition("=")[0] for variable in spec.task.container.env] == [expected]
