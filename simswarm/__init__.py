@@ -17,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from simswarm.analysis.audit.auditor import audit
+    from simswarm.analysis.audit.api import audit
     from simswarm.analysis.sweep.api import sweep
     from simswarm.analysis.sweep.table import Table
     from simswarm.api import run
@@ -81,7 +81,7 @@ _LAZY_MODULES = {
     "Table": "simswarm.analysis.sweep.table",
     "Unsupported": "simswarm.swarm.base.errors",
     "UsageError": "simswarm.docker.flags",
-    "audit": "simswarm.analysis.audit.auditor",
+    "audit": "simswarm.analysis.audit.api",
     "load_scenario": "simswarm.scenario.loading.load",
     "run": "simswarm.api",
     "sweep": "simswarm.analysis.sweep.api",

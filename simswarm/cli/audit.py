@@ -51,10 +51,10 @@ from simswarm.files.userfiles import (
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
-    from simswarm.analysis.audit.audit_input import AuditInput
-    from simswarm.analysis.audit.input_options import InputOptions
+    from simswarm.analysis.audit.inputs.audit_input import AuditInput
+    from simswarm.analysis.audit.inputs.options import InputOptions
+    from simswarm.analysis.audit.inputs.stack_names import StackArgument
     from simswarm.analysis.audit.report import Entry, Report
-    from simswarm.analysis.audit.stack_names import StackArgument
     from simswarm.analysis.audit.summary import Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
@@ -187,8 +187,8 @@ def audit(
     Example:
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
-    from simswarm.analysis.audit.input_options import InputOptions
-    from simswarm.analysis.audit.stack_names import StackArgument
+    from simswarm.analysis.audit.inputs.options import InputOptions
+    from simswarm.analysis.audit.inputs.stack_names import StackArgument
     from simswarm.analysis.audit.summary import Threshold, summarize
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.runner.executor import open_workers
@@ -234,8 +234,8 @@ def _run_audit(
     start_time: float,
 ) -> Report:
     """Run the experiments, print the report, and write the requested files."""
-    from simswarm.analysis.audit.acceptance import describe_unused_rules
     from simswarm.analysis.audit.auditor import Auditor
+    from simswarm.analysis.audit.checks.acceptance import describe_unused_rules
     from simswarm.cli.audit_fixes import write_override_files
 
     with show_run_progress() as progress:
@@ -261,7 +261,7 @@ def _run_audit(
 
 def _parse_stack_argument(text: str) -> StackArgument:
     """Parse `[NAME=]FILE[,FILE...]`. Docker splits the value of `-c` at commas too."""
-    from simswarm.analysis.audit.stack_names import STACK_NAME, StackArgument
+    from simswarm.analysis.audit.inputs.stack_names import STACK_NAME, StackArgument
     from simswarm.scenario.shipped import find_scenario
 
     if not text:  # such as an unset shell variable, which must not mean the current directory
@@ -278,9 +278,9 @@ def _read_inputs(
     arguments: Sequence[StackArgument], against: Sequence[str], options: InputOptions
 ) -> tuple[AuditInput, AuditInput | None, list[Path]]:
     """Return the input of the audit, its older version, and the files of the former."""
-    from simswarm.analysis.audit.audit_input import read_audit_input
-    from simswarm.analysis.audit.stack_paths import list_files
-    from simswarm.analysis.audit.stack_selection import select_old_stacks, select_stacks
+    from simswarm.analysis.audit.inputs.paths import list_files
+    from simswarm.analysis.audit.inputs.reading import read_audit_input
+    from simswarm.analysis.audit.inputs.stack_selection import select_old_stacks, select_stacks
 
     stacks, old = select_stacks(arguments, options, warn), None
     audit_input = read_audit_input(stacks, options)
@@ -292,7 +292,7 @@ def _read_inputs(
 
 def _inspect_images(audit_input: AuditInput) -> AuditInput:
     """Add the settings of the local images. If the engine doesn't respond, exit with code 6."""
-    from simswarm.analysis.audit.inspected_images import add_inspected_images
+    from simswarm.analysis.audit.inputs.inspected_images import add_inspected_images
     from simswarm.swarm.base.errors import Unavailable
 
     try:
@@ -339,7 +339,7 @@ def _compute_stack_hash(
     env_files: Sequence[Path] | None,
 ) -> str:
     """Return a short hash that distinguishes this stack from others with the same file name."""
-    from simswarm.analysis.audit.formatting import is_override_file
+    from simswarm.analysis.audit.inputs.override_header import is_override_file
     from simswarm.runner.journal import compute_short_id
 
     # Ignore audit's override files, so that the fixed stack replaces the earlier findings.
@@ -350,7 +350,7 @@ def _compute_stack_hash(
 
 def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
-    from simswarm.analysis.audit.saving import require_replaceable
+    from simswarm.analysis.audit.output.saving import require_replaceable
 
     folder, overrides, save = (
         outputs.folder,
@@ -376,7 +376,7 @@ def _check_outputs(outputs: _Outputs) -> None:
 
 def _save_scenarios(report: Report, folder: Path) -> Path | None:
     """Save the scenario of each finding, and return their directory, or None if saving failed."""
-    from simswarm.analysis.audit.saving import save_scenarios
+    from simswarm.analysis.audit.output.saving import save_scenarios
 
     scenarios = {entry.file_name: entry.finding.scenario for entry in report.entries}
     with OptionalOutput("the findings' scenarios; use --out DIR to choose another directory"):
@@ -387,7 +387,7 @@ def _save_scenarios(report: Report, folder: Path) -> Path | None:
 def _write_page(
     report: Report, threshold: Threshold, folder: Path | None, pool: Executor, path: Path
 ) -> None:
-    from simswarm.analysis.audit.page.document import render_audit_page
+    from simswarm.analysis.audit.output.page.document import render_audit_page
     from simswarm.analysis.audit.summary import summarize
 
     check_writable(path)  # before all findings are run again
@@ -409,9 +409,9 @@ def _print_first_findings(entries: Sequence[Entry]) -> None:
 def _print_report(
     report: Report, threshold: Threshold, folder: Path | None, seconds: float
 ) -> None:
-    from simswarm.analysis.audit.formatting import build_ci_outcomes
+    from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+    from simswarm.analysis.audit.output.text_report import WIDTH, TextReport
     from simswarm.analysis.audit.summary import summarize
-    from simswarm.analysis.audit.text_report import WIDTH, TextReport
 
     print_status(f"took {seconds:.0f} s")
     summary = summarize(report, threshold)

@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from simswarm.analysis.audit.audit_input import AuditInput
-from simswarm.analysis.audit.earlier_override import EarlierOverride, read_earlier_override
-from simswarm.analysis.audit.formatting import format_label_commands, format_override_file
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.inputs.origin import StackOrigin
+from simswarm.analysis.audit.output.earlier_override import EarlierOverride, read_earlier_override
+from simswarm.analysis.audit.output.override_file import format_label_commands, format_override_file
+from simswarm.analysis.audit.output.saving import save_generated_file
 from simswarm.analysis.audit.report import Report
-from simswarm.analysis.audit.saving import save_generated_file
-from simswarm.analysis.audit.stack_origin import StackOrigin
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.state import print_detail, warn
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.audit_input import read_audit_input
-from simswarm.analysis.audit.input_options import InputOptions
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.plan import stack_plan
 from simswarm.cli.app import run
 from simswarm.runner.runner import ScenarioRunner

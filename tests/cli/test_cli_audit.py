@@ -13,8 +13,8 @@ from xml.etree import ElementTree
 import pytest
 
 import simswarm
-from simswarm.analysis.audit import auditor
-from simswarm.analysis.audit.saving import save_generated_file
+from simswarm.analysis.audit.experiments import jobs
+from simswarm.analysis.audit.output.saving import save_generated_file
 from simswarm.cli.app import run
 from simswarm.scenario.shipped import get_shipped_directory
 from tests.serve.served import served
@@ -60,9 +60,14 @@ def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
     ]
     assert (code, [key for key in keys(said) if key in five]) == (1, five)
     assert [one["line"] for one in said["findings"][:2]] == [19, 9]
-    fixed = [key for key, one in zip(keys(said), said["findings"], strict=True) if one["fix"]]
-    assert fixed == [five[0], *five[2:]]
-    assert all(one["fix"]["holds"] for one in said["findings"] if one["fix"])
+    findings = dict(zip(keys(said), said["findings"], strict=True))
+    fixes = {key: finding["fix"] for key, finding in findings.items() if finding["fix"]}
+    rollback = ("broken-release", "proxy")
+    assert list(fixes) == [five[0], five[2], rollback, *five[3:]]
+    assert [key for key, finding in findings.items() if finding["actionable"]] == list(fixes)
+    # The proxy's old task must stop first, so a rollback only shortens the downtime.
+    assert [key for key, fix in fixes.items() if not fix["holds"]] == [rollback]
+    assert fixes[rollback]["left"].startswith("a broken release of proxy takes it down for ")
     for finding in said["findings"]:
         assert simswarm.run(finding["scenario"]).verdict == "fail"
     _, again = answer(capsys, "audit", "shop.yml,fixes.yml")
@@ -92,7 +97,14 @@ def test_only_new_findings_that_are_not_accepted_fail(capsys):
     Path("on.yaml").write_text(ON + "audit: {accept: [{check: data-left-behind, reason: a cache}]}")
     assert run([*AUDIT, "--fail-on", "data", "--format", "junit"]) == 0
     suite = ElementTree.fromstring(capsys.readouterr().out)
-    assert [one.text for one in suite.iter("skipped")] == ["accepted: a cache"]
+    skipped = {
+        case.get("name"): one.text
+        for case in suite.iter("testcase")
+        for one in case.iter("skipped")
+    }
+    assert skipped.pop("data-left-behind of db") == "accepted: a cache"
+    assert list(skipped) == ["broken-release of db", "single-replica of db"]
+    assert all(text.startswith("limitation: ") for text in skipped.values())
 
 
 def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
@@ -104,8 +116,8 @@ def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
         results.append(job.result())
         return results[-1]
 
-    monkeypatch.setattr(auditor, "get_job_result", result_of)
-    monkeypatch.setattr(auditor, "as_completed", iter)
+    monkeypatch.setattr(jobs, "get_job_result", result_of)
+    monkeypatch.setattr(jobs, "as_completed", iter)
     code, said = answer(capsys, *AUDIT, "--fix", "fixes.yml")
     assert (code, said["interrupted"], keys(said)) == (130, True, [("data-left-behind", "db")])
     assert not Path("fixes.yml").exists()

@@ -16,7 +16,7 @@ import typer
 
 import simswarm
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.saving import save_generated_file, save_scenarios
+from simswarm.analysis.audit.output.saving import save_generated_file, save_scenarios
 from simswarm.cli.app import COMMANDS, run
 from simswarm.files import userfiles
 from simswarm.lab import hashseed
@@ -108,7 +108,8 @@ def audit_report(tmp_path_factory):
     folder = tmp_path_factory.mktemp("audit")
     (folder / "shop.yaml").write_text(TINY + "stack: {services: {web: {image: nginx}}}\n")
     report = simswarm.audit(folder / "shop.yaml", jobs=1)
-    return replace(report, entries=report.entries[:1])
+    failing = next(entry for entry in report.entries if entry.is_actionable)
+    return replace(report, entries=(failing,))
 
 
 @pytest.fixture

@@ -1,8 +1,22 @@
 """`simswarm audit`: injects common faults into a stack, reports weaknesses, and tests fixes.
 
-     input  ──> profiles ──> experiments ──> observations ──> findings ──> fixes
-       ^                                                                     │
-       └──────────────── the same again, with the override ──────────────────┘
+     inputs ──> services ──> experiments ──> checks ──> fixes ──> report ──> output
+       ^                                                  │
+       └──────── the same again, with the override ───────┘
 
-`auditor` runs these steps, `report` holds the result, and `formatting` and `page` render it.
+Each part imports only from those below it:
+
+    api.py           `simswarm.audit`
+    auditor.py       runs the steps of an audit; start reading here
+    output/          text, HTML, CI results, the override file
+    summary.py       groups the findings, and decides the verdict
+    report.py        the result and its JSON; assumptions.py lists what it rests on
+    comparison.py    which findings are new since an older version (`--against`)
+    fixes/           proposes changes, and tests them
+    rounds.py        runs the experiments on one version of a stack
+    results.py       collects the observations and findings of that version
+    checks/          derives findings from observations
+    experiments/     chooses faults, builds their scenarios, and observes the runs
+    services/        infers what each service stores, and how requests reach it
+    inputs/          reads the stacks and their cluster
 """

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from simswarm.analysis.audit.audit_input import AuditInput
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import (
     check_deploy,
@@ -18,13 +17,16 @@ from simswarm.analysis.audit.checks.deploy import (
     is_refusal_certain,
     is_unallocated,
 )
-from simswarm.analysis.audit.checks.weakness import UPDATE_KEY
-from simswarm.analysis.audit.experiments import Deploy, Setup, describe_experiment
-from simswarm.analysis.audit.findings import Finding, Key, build_finding
-from simswarm.analysis.audit.fixes import Proposal
-from simswarm.analysis.audit.observation import Observation
-from simswarm.analysis.audit.profiles import build_profiles
-from simswarm.analysis.audit.transition import Transition, pair_services
+from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
+from simswarm.analysis.audit.experiments.kinds import Deploy, describe_experiment
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.transition import Transition, pair_services
+from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
+from simswarm.analysis.audit.fixes.proposal import Proposal
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.results import StackResults
+from simswarm.analysis.audit.services.profiles import build_profiles
 
 _DEPLOY = describe_experiment(Deploy())
 
@@ -53,6 +55,19 @@ class AuditedVersion:
         return [name for name in self.setup.profiles if name not in unknown]
 
 
+def build_audited_version(audit_input: AuditInput, results: StackResults) -> AuditedVersion:
+    """Return a stack's results for a comparison. `audit_input` includes the skipped services."""
+    observations = results.observations.values()
+    return AuditedVersion(
+        audit_input,
+        results.setup,
+        results.findings,
+        results.unchecked,
+        results.skipped,
+        has_gaps=any(observation.incomplete_reason for observation in observations),
+    )
+
+
 @dataclass(frozen=True)
 class Comparison:
     """The findings of a stack, classified by whether its older version had them too."""
@@ -67,7 +82,7 @@ class Comparison:
     """The advice for each finding of the deploy."""
     caveats: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
-    """What was not checked, except for the skipped services that haven't changed."""
+    """The "not checked" lines, except for the skipped services that haven't changed."""
 
     def merge_findings(self) -> dict[Key, Finding]:
         """Return one finding per check and service, the worst first."""

@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Literal
 
-from simswarm.analysis.audit.checks.weakness import SEVERITIES, Severity
+from simswarm.analysis.audit.experiments.weakness import SEVERITIES, SEVERITY_NOUNS, Severity
 from simswarm.analysis.audit.report import Entry, Report
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
@@ -80,9 +80,9 @@ class Summary:
         """Return the number of groups of each kind, such as `2 outages, 1 accepted`."""
         severities = [group.severity for group in self.problems]
         counts = (
-            (severities.count("data"), "data loss", "data losses"),
-            (severities.count("outage"), "outage", "outages"),
-            (severities.count("blip"), "blip", "blips"),
+            (severities.count("data"), SEVERITY_NOUNS["data"], "data losses"),
+            (severities.count("outage"), SEVERITY_NOUNS["outage"], "outages"),
+            (severities.count("blip"), SEVERITY_NOUNS["blip"], "blips"),
             (len(self.limitations), "limitation", "limitations"),
             (len(self.not_new), "not new", "not new"),
             (len(self.accepted), "accepted", "accepted"),

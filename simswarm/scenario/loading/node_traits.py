@@ -23,6 +23,7 @@ from simswarm.swarm.model.objects import Node, NodeDescription
 from simswarm.swarm.model.specs import (
     NodeRole,
     NodeSpec,
+    Port,
     Resources,
     ServiceSpec,
     get_desired_task_count,
@@ -80,12 +81,15 @@ def get_resource_amounts(resources: Resources) -> Mapping[str, int]:
     return amounts
 
 
+def list_host_ports(spec: ServiceSpec) -> list[Port]:
+    """Return the ports with a fixed number that a task opens only on its own node."""
+    ports = () if spec.endpoint is None else spec.endpoint.ports
+    return [port for port in ports if port.mode == "host" and port.published]
+
+
 def host_ports(spec: ServiceSpec) -> set[tuple[int, str]]:
     """Return the number and protocol of each port that a task occupies on its node."""
-    ports = () if spec.endpoint is None else spec.endpoint.ports
-    return {
-        (port.published, port.protocol) for port in ports if port.mode == "host" and port.published
-    }
+    return {(port.published, port.protocol) for port in list_host_ports(spec)}
 
 
 def get_max_tasks_per_node(spec: ServiceSpec) -> int:

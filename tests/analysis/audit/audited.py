@@ -5,9 +5,10 @@ from __future__ import annotations
 from concurrent.futures import Executor, Future
 from pathlib import Path
 
-from simswarm.analysis.audit.audit_input import AuditInput, read_audit_input
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.input_options import InputOptions
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.report import Report
 from simswarm.scenario.loading.write import format_scenario_data
 

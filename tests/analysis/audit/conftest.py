@@ -6,7 +6,7 @@ simulator.
 
 import pytest
 
-from simswarm.analysis.audit import observation
+from simswarm.analysis.audit.experiments import observation
 from simswarm.runner.runner import ScenarioRunner
 
 

@@ -6,12 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 
 import simswarm
-from simswarm.analysis.audit.audit_input import read_audit_input
-from simswarm.analysis.audit.experiments import Baseline, Setup
-from simswarm.analysis.audit.findings import Finding, build_findings
-from simswarm.analysis.audit.input_options import InputOptions
-from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.checks.findings import Finding, build_findings
+from simswarm.analysis.audit.experiments.kinds import Baseline
+from simswarm.analysis.audit.experiments.observation import observe
+from simswarm.analysis.audit.experiments.scenarios import build_job
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.scenario.loading.write import format_scenario_data
 
 SOCKET = "/var/run/docker.sock:/var/run/docker.sock:ro"
@@ -30,12 +32,12 @@ def set_up(folder: Path, services: dict, **scenario) -> Setup:
 
 
 def with_baseline(setup: Setup) -> Setup:
-    return replace(setup, baseline=observe(setup.build_job(Baseline())))
+    return replace(setup, baseline=observe(build_job(setup, Baseline())))
 
 
 def run_experiments(setup: Setup, experiments) -> list[Finding]:
     """Return the findings of complete experiments, and verify that their scenarios fail."""
-    observations = {experiment: observe(setup.build_job(experiment)) for experiment in experiments}
+    observations = {experiment: observe(build_job(setup, experiment)) for experiment in experiments}
     assert not any(observation.incomplete_reason for observation in observations.values())
     findings = build_findings(setup, observations)
     assert all(simswarm.run(finding.scenario).verdict == "fail" for finding in findings)

@@ -1,4 +1,4 @@
-"""Which findings are new in an audit with `--against`."""
+"""The findings that are new in an audit with `--against`."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.input_options import InputOptions
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.report import Report
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
 from tests.analysis.audit.audited import InProcess
 
-INPUTS = Path(__file__).parent / "inputs"
+INPUTS = Path(__file__).parent / "stacks"
 ROWS = "rows:/var/lib/postgresql/data"
 DB = {"image": "postgres:16", "volumes": [ROWS]}
 PINNED = DB | {"deploy": {"placement": {"constraints": ["node.hostname == w1"]}}}

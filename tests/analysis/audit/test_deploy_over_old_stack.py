@@ -8,15 +8,15 @@ from typing import NamedTuple
 import pytest
 
 import simswarm
-from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import check_deploy, describe_moved_mounts
-from simswarm.analysis.audit.experiments import Deploy
-from simswarm.analysis.audit.findings import Finding, build_finding
-from simswarm.analysis.audit.input_options import InputOptions
-from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.profiles import find_excluded_services
-from simswarm.analysis.audit.transition import plan_transition
+from simswarm.analysis.audit.checks.findings import Finding, build_finding
+from simswarm.analysis.audit.experiments.kinds import Deploy
+from simswarm.analysis.audit.experiments.observation import observe
+from simswarm.analysis.audit.experiments.transition import plan_transition
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.services.exclusions import find_excluded_services
 from simswarm.scenario.loading.write import format_scenario_data
 
 pytestmark = pytest.mark.slow

@@ -5,14 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.audit_input import read_audit_input
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.experiments import Baseline, Setup
-from simswarm.analysis.audit.fixes import Proposal, combine_proposals
-from simswarm.analysis.audit.input_options import InputOptions
-from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.profiles import build_profiles, find_likely_one_shots
-from simswarm.analysis.audit.stack_selection import list_stack_arguments, select_stacks
+from simswarm.analysis.audit.experiments.kinds import Baseline
+from simswarm.analysis.audit.experiments.observation import observe
+from simswarm.analysis.audit.experiments.scenarios import build_job
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.fixes.changes import combine_proposals
+from simswarm.analysis.audit.fixes.proposal import Proposal
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments, select_stacks
+from simswarm.analysis.audit.services.exclusions import find_likely_one_shots
+from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
@@ -49,7 +53,7 @@ def read(on=None, **stacks):
 
 def starts(audit_input):
     setup = Setup(audit_input, build_profiles(audit_input))
-    return observe(setup.build_job(Baseline())).has_begun
+    return observe(build_job(setup, Baseline())).has_begun
 
 
 def find(audit_input, check):

@@ -8,16 +8,18 @@ from pathlib import Path
 import pytest
 
 from simswarm.analysis import work_limit
-from simswarm.analysis.audit import observation
-from simswarm.analysis.audit.evidence import ExpectedNodeFailure
-from simswarm.analysis.audit.experiments import Baseline, Crash, Release, Setup, TaskExit
-from simswarm.analysis.audit.findings import build_findings
-from simswarm.analysis.audit.formatting import build_ci_outcomes
-from simswarm.analysis.audit.observation import observe
-from simswarm.analysis.audit.page.document import render_audit_page
-from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.checks.findings import build_findings
+from simswarm.analysis.audit.experiments import observation
+from simswarm.analysis.audit.experiments.evidence import ExpectedNodeFailure
+from simswarm.analysis.audit.experiments.kinds import Baseline, Crash, Release, TaskExit
+from simswarm.analysis.audit.experiments.observation import observe
+from simswarm.analysis.audit.experiments.scenarios import build_job
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+from simswarm.analysis.audit.output.page.document import render_audit_page
+from simswarm.analysis.audit.output.text_report import TextReport
+from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.analysis.audit.summary import Threshold, summarize
-from simswarm.analysis.audit.text_report import TextReport
 from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE
@@ -30,7 +32,7 @@ def set_up(directory, **keys):
     services = {"web": {"image": "nginx:1", **keys}}
     audit_input = subject_of(directory, services, cluster={"managers": 1, "workers": 1})
     setup = Setup(audit_input, build_profiles(audit_input))
-    return replace(setup, baseline=observe(setup.build_job(Baseline())))
+    return replace(setup, baseline=observe(build_job(setup, Baseline())))
 
 
 @pytest.mark.parametrize(
@@ -54,7 +56,7 @@ def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
 @pytest.mark.parametrize("image", ["library/nginx:1", "docker.io/nginx@sha256:" + "a" * 64])
 def test_a_release_is_broken_however_the_image_is_spelt(tmp_path, image):
     setup = set_up(tmp_path, image=image)
-    (finding,) = build_findings(setup, {BROKEN: observe(setup.build_job(BROKEN))})
+    (finding,) = build_findings(setup, {BROKEN: observe(build_job(setup, BROKEN))})
     assert (finding.check, finding.severity) == ("broken-release", "outage")
 
 
@@ -71,20 +73,20 @@ def test_an_experiment_without_its_fault_has_no_result(
 ):
     setup = set_up(tmp_path)
     result = observe(
-        replace(setup.build_job(experiment), scenario=setup.build_job(instead).scenario)
+        replace(build_job(setup, experiment), scenario=build_job(setup, instead).scenario)
     )
     assert incomplete_reason in result.incomplete_reason
     assert not result.is_conclusive
 
 
 def test_an_exit_must_find_its_container(tmp_path):
-    job = set_up(tmp_path).build_job(TaskExit("web"))
+    job = build_job(set_up(tmp_path), TaskExit("web"))
     result = observe(replace(job, scenario=job.scenario.replace("web.1", "web.2")))
     assert (result.is_conclusive, "web.2" in result.incomplete_reason) == (False, True)
 
 
 def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
-    job = set_up(tmp_path, deploy={"replicas": 2}).build_job(Crash(("w1",)))
+    job = build_job(set_up(tmp_path, deploy={"replicas": 2}), Crash(("w1",)))
     result = observe(replace(job, fault=ExpectedNodeFailure(("w1",), colocated=("web",))))
     assert result.incomplete_reason == "web could not be moved to the target nodes before the crash"
 
@@ -101,7 +103,7 @@ def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
 def test_no_wait_outlasts_the_time_limit(tmp_path, monkeypatch, keys, experiment):
     monkeypatch.setattr(observation, "TIME_LIMIT", MINUTE)
     setup = set_up(tmp_path, **keys)
-    result = observe(setup.build_job(experiment))
+    result = observe(build_job(setup, experiment))
     assert "limit of 1m" in result.incomplete_reason
     assert build_findings(setup, {experiment: result}) == []
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.audit.audit_input import read_audit_input
-from simswarm.analysis.audit.input_options import InputOptions
-from simswarm.analysis.audit.profiles import build_profiles
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.cli.variables import build_variable_overrides
 from simswarm.scenario.inference import find_service_references

@@ -14,7 +14,7 @@ import pytest
 from playwright.sync_api import expect
 
 import simswarm
-from simswarm.analysis.audit.page.document import render_audit_page
+from simswarm.analysis.audit.output.page.document import render_audit_page
 from simswarm.analysis.audit.summary import summarize
 from simswarm.report.viewer import (
     Heading,

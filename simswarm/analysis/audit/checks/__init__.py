@@ -1,5 +1,14 @@
 """Derives the weaknesses of a stack's services from the results of the audit's experiments.
 
+    findings.py      turns weaknesses into one finding per check and service
+    dispatch.py      applies the checks that belong to an experiment; context.py is their input
+    probes.py        collects the checks that start from a suspicious setting
+    causes.py        identifies the causes of a finding across versions of a stack
+    limitations.py   the findings that no safe change removes
+    acceptance.py    the findings that the user has accepted
+
+Every other module holds the checks on one subject.
+
 Each weakness has one of three severities:
 
     data      a task starts without its predecessor's data

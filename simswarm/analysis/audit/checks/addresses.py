@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from simswarm.analysis.audit.checks.context import Context, has_assumed_nodes, list_node_assumptions
 from simswarm.analysis.audit.checks.shutdown import is_queue_worker
-from simswarm.analysis.audit.checks.weakness import CONSTRAINTS_KEY, Weakness
-from simswarm.analysis.audit.experiments import Crash, Patch
-from simswarm.analysis.audit.observation import Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.kinds import Crash, Patch
+from simswarm.analysis.audit.experiments.observation import Effect
+from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import list_host_ports
 
 
 def check_moving_address(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
@@ -41,9 +42,8 @@ def _describe_node_binding(context: Context, profile: Profile) -> str | None:
     """Explain why a task is reachable only on its own node; return None if clients don't care."""
     spec = profile.spec
     # Clients of a port that Docker chooses have to look it up anyway.
-    for port in spec.endpoint.ports if spec.endpoint else ():
-        if port.mode == "host" and port.published:
-            return f"port {port.published} has mode: host, so it is open only on the task's node"
+    if ports := list_host_ports(spec):
+        return f"port {ports[0].published} has mode: host, so it is open only on the task's node"
     image = context.setup.audit_input.scenario.behaviour(spec)
     is_client = image.listen == "never" or is_queue_worker(spec.task.container)
     if profile.uses_host_network and not (is_client or profile.may_run_once):

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from simswarm.analysis.audit.experiments import (
-    Experiment,
-    Setup,
-)
-from simswarm.analysis.audit.observation import Observation
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.kinds import Experiment
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import Subject, parse
 

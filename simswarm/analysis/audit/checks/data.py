@@ -4,24 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.analysis.audit.checks.context import (
-    Context,
-    list_node_assumptions,
-)
-from simswarm.analysis.audit.checks.weakness import (
-    INDEFINITE,
-    UPDATE_KEY,
-    Weakness,
-)
-from simswarm.analysis.audit.experiments import (
+from simswarm.analysis.audit.checks.context import Context, list_node_assumptions
+from simswarm.analysis.audit.experiments.expectations import expect_data_kept
+from simswarm.analysis.audit.experiments.kinds import (
     PARTITION_TIME,
     Crash,
     Partition,
     Patch,
     Release,
 )
-from simswarm.analysis.audit.observation import Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.observation import Effect
+from simswarm.analysis.audit.experiments.weakness import INDEFINITE, UPDATE_KEY, Weakness
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
@@ -86,7 +80,7 @@ def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:
         ("volumes",),
         PARTITION_TIME / SECOND,
         assumptions,
-        context.setup.expect_data_kept(context.experiment, profile.name),
+        expect_data_kept(context.setup, context.experiment, profile.name),
         subjects=("a partition",),
     )
 
@@ -152,7 +146,7 @@ def _report_data_loss(context: Context, profile: Profile) -> Weakness:
         assumptions = list_node_assumptions(context, profile)
         if any(location.kind == "directory" for location in data):
             assumptions += ("the directory is not on shared storage (audit.shared)",)
-    expectation = context.setup.expect_data_kept(context.experiment, name)
+    expectation = expect_data_kept(context.setup, context.experiment, name)
     return Weakness(
         "data-left-behind", message, cause, ("volumes",), INDEFINITE, assumptions, expectation
     )

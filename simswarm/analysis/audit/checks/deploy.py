@@ -10,12 +10,13 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from simswarm.analysis.audit.checks.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
-from simswarm.analysis.audit.experiments import Deploy
-from simswarm.analysis.audit.observation import FAULT, Effect, Observation
-from simswarm.analysis.audit.profiles import Profile
-from simswarm.analysis.audit.storage import format_directory
-from simswarm.analysis.audit.transition import Change, Transition
+from simswarm.analysis.audit.experiments.expectations import expect_data_kept
+from simswarm.analysis.audit.experiments.kinds import Deploy
+from simswarm.analysis.audit.experiments.observation import FAULT, Effect, Observation
+from simswarm.analysis.audit.experiments.transition import Change, Transition
+from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.storage import format_directory
 from simswarm.runner.results.result import Json
 from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
 from simswarm.scenario.service_data import DataDirectory
@@ -291,7 +292,7 @@ def _build_data_loss(
 def _expect_data_kept(transition: Transition, change: Change, effect: Effect) -> Json:
     name = change.after.name
     if effect.has_lost_data:
-        return transition.new.expect_data_kept(Deploy(), name)
+        return expect_data_kept(transition.new, Deploy(), name)
     # `data_kept` follows one service, and accepts its files at any path in the container.
     if change.is_renamed:
         condition = f"services['{name}'].running == 0"
@@ -309,7 +310,7 @@ def _report_two_servers(transition: Transition, change: Change) -> DeployWeaknes
         f"Docker leaves {old} running, and even with --prune doesn't wait for it to stop",
         ("volumes",),
         assumptions=(f"{old} is still running at the time of the deploy",),
-        expectation=transition.new.expect_data_kept(Deploy(), new),
+        expectation=expect_data_kept(transition.new, Deploy(), new),
     )
     advice = f"remove {old} (docker service rm), and wait until it has stopped before the deploy"
     return DeployWeakness(new, weakness, advice)

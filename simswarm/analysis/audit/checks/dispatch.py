@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.addresses import check_moving_address
-from simswarm.analysis.audit.checks.context import (
-    Context,
-)
+from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.data import check_data_safety
 from simswarm.analysis.audit.checks.images import check_image_tag
 from simswarm.analysis.audit.checks.memory import check_memory
@@ -23,10 +21,7 @@ from simswarm.analysis.audit.checks.startup import (
     check_slow_release,
     check_startup,
 )
-from simswarm.analysis.audit.checks.weakness import (
-    Weakness,
-)
-from simswarm.analysis.audit.experiments import (
+from simswarm.analysis.audit.experiments.kinds import (
     Baseline,
     Crash,
     MemoryTest,
@@ -34,10 +29,11 @@ from simswarm.analysis.audit.experiments import (
     Release,
     TaskExit,
 )
-from simswarm.analysis.audit.lifetime import runs_one_off_command
-from simswarm.analysis.audit.observation import Effect
-from simswarm.analysis.audit.probe import Probe
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.observation import Effect
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.services.lifetime import runs_one_off_command
+from simswarm.analysis.audit.services.profiles import Profile
 
 
 def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:

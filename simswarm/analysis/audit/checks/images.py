@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 from simswarm.analysis.audit.checks.context import Context
-from simswarm.analysis.audit.checks.weakness import Weakness
-from simswarm.analysis.audit.experiments import Release
-from simswarm.analysis.audit.observation import Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.kinds import Release
+from simswarm.analysis.audit.experiments.observation import Effect
+from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.model.image_names import normalize_image_reference
 
 _WITHOUT_VERSION = re.compile(

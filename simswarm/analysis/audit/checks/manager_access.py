@@ -9,10 +9,10 @@ import re
 from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.context import has_assumed_nodes
-from simswarm.analysis.audit.checks.weakness import CONSTRAINTS_KEY, Weakness
-from simswarm.analysis.audit.experiments import Setup
-from simswarm.analysis.audit.probe import Probe
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
 from simswarm.scenario.inference import find_service_references

@@ -5,20 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.context import Context
-from simswarm.analysis.audit.checks.weakness import Weakness
-from simswarm.analysis.audit.experiments import (
-    CAPACITY_SEEDS,
-    Baseline,
-    Crash,
-    MemoryTest,
-    Patch,
-    Release,
-    Setup,
-)
-from simswarm.analysis.audit.memory_usage import find_known_node_sizes, get_peak_memory
-from simswarm.analysis.audit.observation import Observation
-from simswarm.analysis.audit.oom_kills import OomKill
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.kinds import Baseline, Crash, MemoryTest, Patch, Release
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.oom_kills import OomKill
+from simswarm.analysis.audit.experiments.planning import CAPACITY_SEEDS
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.services.memory_usage import find_known_node_sizes, get_peak_memory
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.docker.units import format_size
 from simswarm.scenario.model.images import MemoryLeak
 from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder

@@ -8,7 +8,9 @@ from simswarm.analysis.audit.checks.context import (
     list_start_assumptions,
 )
 from simswarm.analysis.audit.checks.restarts import may_not_restart, report_not_restarted
-from simswarm.analysis.audit.checks.weakness import (
+from simswarm.analysis.audit.experiments.kinds import REBOOT, Crash
+from simswarm.analysis.audit.experiments.observation import FAULT, Effect
+from simswarm.analysis.audit.experiments.weakness import (
     CONSTRAINTS_KEY,
     INDEFINITE,
     REPLICAS_KEY,
@@ -16,12 +18,7 @@ from simswarm.analysis.audit.checks.weakness import (
     compute_downtime,
     format_seconds,
 )
-from simswarm.analysis.audit.experiments import (
-    REBOOT,
-    Crash,
-)
-from simswarm.analysis.audit.observation import FAULT, Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.model.audit import Check
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.words import plural

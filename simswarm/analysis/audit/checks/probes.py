@@ -5,8 +5,8 @@ from __future__ import annotations
 from simswarm.analysis.audit.checks.manager_access import list_manager_probes
 from simswarm.analysis.audit.checks.reachability import list_reachability_probes
 from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
-from simswarm.analysis.audit.experiments import Setup
-from simswarm.analysis.audit.probe import Probe
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.scenario.services import Services
 
 

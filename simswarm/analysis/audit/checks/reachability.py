@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.analysis.audit.checks.weakness import Weakness
-from simswarm.analysis.audit.experiments import Setup
-from simswarm.analysis.audit.probe import Probe
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import Weakness
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
 from simswarm.scenario.loading.traefik import list_traefik_mistakes

@@ -7,20 +7,17 @@ from simswarm.analysis.audit.checks.context import (
     list_health_assumptions,
     list_start_assumptions,
 )
-from simswarm.analysis.audit.checks.weakness import (
+from simswarm.analysis.audit.experiments.kinds import BROKEN_RELEASE_LIFETIME, Release
+from simswarm.analysis.audit.experiments.observation import FAULT, Effect
+from simswarm.analysis.audit.experiments.planning import START_TIMES
+from simswarm.analysis.audit.experiments.weakness import (
     INDEFINITE,
     UPDATE_KEY,
     Weakness,
     compute_downtime,
     format_seconds,
 )
-from simswarm.analysis.audit.experiments import (
-    BROKEN_RELEASE_LIFETIME,
-    START_TIMES,
-    Release,
-)
-from simswarm.analysis.audit.observation import FAULT, Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.specs import UpdateConfig

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from simswarm.analysis.audit.checks.context import (
-    Context,
-)
-from simswarm.analysis.audit.checks.weakness import (
-    Weakness,
-)
-from simswarm.analysis.audit.experiments import (
-    TaskExit,
-)
-from simswarm.analysis.audit.observation import Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.checks.context import Context
+from simswarm.analysis.audit.experiments.kinds import TaskExit
+from simswarm.analysis.audit.experiments.observation import Effect
+from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.specs import RestartCondition
 

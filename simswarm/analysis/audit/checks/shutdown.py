@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from simswarm.analysis.audit.checks.weakness import Weakness, format_seconds
-from simswarm.analysis.audit.experiments import Setup
-from simswarm.analysis.audit.probe import Probe
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import Weakness, format_seconds
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.runner.waiting import get_duration_upper_bound

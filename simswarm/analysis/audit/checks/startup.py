@@ -2,16 +2,10 @@
 
 from __future__ import annotations
 
-from simswarm.analysis.audit.checks.context import (
-    Context,
-)
-from simswarm.analysis.audit.checks.weakness import (
-    CONSTRAINTS_KEY,
-    Weakness,
-    format_seconds,
-)
-from simswarm.analysis.audit.observation import FAULT, Effect
-from simswarm.analysis.audit.profiles import Profile
+from simswarm.analysis.audit.checks.context import Context
+from simswarm.analysis.audit.experiments.observation import FAULT, Effect
+from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness, format_seconds
+from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 

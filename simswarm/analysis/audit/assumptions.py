@@ -1,0 +1,92 @@
+"""Lists the assumptions of an audit for its report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
+from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.storage import format_directory
+from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.swarm.base.words import plural
+
+
+def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
+    """Yield the assumptions about the stack and its cluster."""
+    audit_input = setup.audit_input
+    cluster = audit_input.scenario.cluster
+    size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
+    if audit_input.cluster_knowledge is ClusterKnowledge.NONE:
+        yield f"{size} that fit the stack (to change: --nodes, --on, --from-swarm)"
+    elif audit_input.cluster_knowledge is ClusterKnowledge.NODE_COUNT:
+        yield f"{size} that fit the stack (for real sizes and labels: --on, --from-swarm)"
+    if names := [
+        f"{origin.name}={origin.files[0]}" for origin in audit_input.origins if origin.name
+    ]:
+        yield f"the stacks are deployed under these names (NAME=FILE): {' '.join(names)}"
+    yield from audit_input.missing.list_assumptions()
+    if absent := [name for name, found in audit_input.inspected_images.items() if not found]:
+        yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
+    settings = (setting for setting in audit_input.assumptions if not _is_external_object(setting))
+    yield from merge_assumption_lines(map(str, settings))
+    # A partition's finding names this assumption too, but without a finding it decides a PASS.
+    if shared := [name for name, profile in setup.profiles.items() if profile.storage.seems_shared]:
+        yield f"the directories of {', '.join(shared)} are shared, as their names suggest"
+    if excluded:
+        listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
+        yield f"excluded as not long-running: {listed}"
+
+
+def _is_external_object(assumption: Assumption) -> bool:
+    return assumption.key.startswith("cluster.existing.")
+
+
+def list_routine_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
+    audit_input, profiles = setup.audit_input, setup.profiles.values()
+    yield from map(str, filter(_is_external_object, audit_input.assumptions))
+    if not all(profile.is_start_time_known for profile in profiles):
+        yield "a server listens 2 s after its start (images.IMAGE.listen)"
+    if unreached := [profile.name for profile in profiles if profile.route is None]:
+        names = ", ".join(unreached)
+        yield f"ranked last, since no request reaches them: {names} (applications.SERVICE.calls)"
+    if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
+        yield (
+            f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
+            "as Traefik does by default, loses more requests: audit its stack file too"
+        )
+    if idealized := [
+        profile.name for profile in profiles if profile.route and profile.route.is_idealized
+    ]:
+        yield (
+            f"during releases the proxy reaches {', '.join(idealized)}, although its labels or "
+            "networks don't ensure that: see `simswarm check`"
+        )
+    yield from list_memory_assumptions(audit_input)
+    for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
+        if not any(name in audit_input.scenario.applications for name in members):
+            yield f"{', '.join(members)}: a majority must run (applications.SERVICE.state)"
+    if folders := dict.fromkeys(
+        format_directory(path)
+        for profile in profiles
+        for path in profile.storage.uncertain_directories
+    ):
+        yield (
+            f"directories that are shared or hold no data: {', '.join(folders)} "
+            "(applications.SERVICE.state)"
+        )
+    if bare := [profile.name for profile in profiles if _may_lose_state(profile)]:
+        yield (
+            f"services without a volume, which may start empty: {', '.join(bare)} "
+            "(applications.SERVICE.state)"
+        )
+
+
+def _may_lose_state(profile: Profile) -> bool:
+    """Return True if a deploy would erase any state of a server without a finding reporting it."""
+    storage = profile.storage
+    if storage.has_data_mount or storage.is_database or storage.is_volume_missing:
+        return False
+    return profile.may_hold_state and (storage.is_store or profile.route is not None)

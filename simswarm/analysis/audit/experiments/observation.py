@@ -1,0 +1,348 @@
+"""Runs one audit experiment until the swarm is stable, and records its effect on each service."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from simswarm.analysis.audit.experiments.evidence import (
+    Evidence,
+    ExpectedRunningImage,
+    Fault,
+    find_pending_reason,
+)
+from simswarm.analysis.audit.experiments.oom_kills import OomKill, list_oom_kills
+from simswarm.analysis.work_limit import check_work_limit, describe_time_limit
+from simswarm.runner.expectations.data_kept import DataKeptChecker
+from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.dependencies import find_broken_dependency
+from simswarm.runner.state.ground_truth import runs_image
+from simswarm.runner.state.quorum import find_quorum_services
+from simswarm.runner.state.readiness import find_unready_services
+from simswarm.runner.state.requests import WHOLE_RUN
+from simswarm.runner.state.shortages import find_shortages
+from simswarm.runner.waiting import estimate_restart_time, is_ready
+from simswarm.scenario.loading.load import load_locked
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
+from simswarm.swarm.model.objects import TaskState, UpdateState
+
+FAULT = "fault"
+"""The id of an experiment's main event."""
+SUSPICION = "suspicion"
+"""The name of an expectation that has to fail for its experiment to be complete."""
+STEP: Duration = SECOND
+SETTLE_TIME: Duration = 6 * SECOND
+"""The time without container changes after which an experiment on a healthy swarm ends."""
+SETTLE_TIME_WITH_TRAFFIC: Duration = 20 * SECOND
+"""The equivalent of `SETTLE_TIME` for experiments with traffic: a proxy may need 15 s to notice a
+change.
+"""
+STALL_TIMEOUT: Duration = 75 * SECOND
+"""The time without container changes, on top of a task's start-up time, after which an experiment
+on an unhealthy swarm ends. It covers an election and the new leader's node timeout.
+"""
+CRASH_LOOP_TIME: Duration = 30 * SECOND
+"""The time after the end of an update beyond which tasks that still fail are treated as a crash
+loop.
+"""
+TIME_LIMIT: Duration = 60 * MINUTE
+"""The simulated time limit for starting a stack, and for an experiment without maintenance."""
+_PER_PATCHED_NODE: Duration = 5 * MINUTE
+_ABANDON_AFTER: Duration = 5 * MINUTE
+"""The time after which an experiment abandons a wait that is known to exceed its time limit."""
+_ATTEMPTS = 3
+"""The number of seeds to try. For rare seeds, a new swarm's gossip tables never converge."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """An experiment, ready to run."""
+
+    scenario: str
+    services: tuple[str, ...]
+    """The services to observe. Each has the expectation `NAME is up`."""
+    fault: Fault | None = None
+    """The effect that the injected fault must have for the run to be valid, or None if it is enough
+    that every event found its target.
+    """
+
+
+@dataclass(frozen=True)
+class Effect:
+    """The effect of an experiment on one service."""
+
+    down: float
+    """The longest time, in seconds, in which no task of the service was listening. For a member of
+    a quorum, the total time without that quorum.
+    """
+    is_down: bool
+    """True if the service is down at the end of the experiment."""
+    failing: float
+    """The number of failed requests, converted to seconds of client traffic."""
+    is_failing: bool
+    """True if requests still fail at the end."""
+    has_lost_data: bool
+    rivals: tuple[str, ...]
+    """The services whose servers used this service's data directory concurrently. They include the
+    service itself if two of its own tasks did.
+    """
+    peak_tasks: int
+    """The peak number of containers that ran concurrently."""
+    shortage: str
+    """The reason why tasks are missing at the end, or an empty string if all are running."""
+    pending: str
+    """The scheduler's reason for a task that has no node at the end."""
+    update: str
+    """The state of the service's rolling update at the end of the experiment, such as `completed`.
+    """
+    nodes: tuple[str, ...]
+    """The node of each container at the end."""
+    start_time: Duration
+    """The time needed to stop a task and for its replacement to become ready."""
+
+
+@dataclass(frozen=True)
+class Observation:
+    """The outcome of one experiment."""
+
+    seed: int
+    fault_at: Instant
+    end: Instant
+    services: Mapping[str, Effect]
+    leader: str
+    """The name of the Raft leader at the end of the experiment, or an empty string if no leader has
+    a quorum.
+    """
+    has_begun: bool
+    """False if the stack never had all replicas running, so that no fault was injected."""
+    incomplete_reason: str
+    """The reason why the experiment is incomplete, or an empty string if it is complete."""
+    is_conclusive: bool
+    """False if the fault did not take effect or the run hit a limit. The final state then allows no
+    conclusion about the stack.
+    """
+    refusal: str = ""
+    """Docker's error message if it has refused to deploy a stack."""
+    oom_kills: tuple[OomKill, ...] = ()
+
+
+def observe(job: Job) -> Observation:
+    """Simulate an audit experiment, and return its observed effect on each service.
+
+    Raises:
+        ScenarioError: the swarm refuses the stack.
+    """
+    scenario = load_locked(job.scenario)
+    for attempt in range(_ATTEMPTS if scenario.traffic else 1):
+        runner = ScenarioRunner(
+            scenario, seed=scenario.seed + attempt, digest=False, checks_invariants=False
+        )
+        observer = _Observer(job, runner)
+        observer.run()
+        if not runner.begin_failure or not observer.is_conclusive:
+            break
+    return observer.build_observation()
+
+
+def _find_update_pause(facts: ServiceFacts) -> Duration:
+    """Return how long a service's update or rollback may wait without changing a container."""
+    if facts.update is None or not facts.updating:
+        return 0
+    spec = facts.service.spec
+    config = spec.rollback if facts.update.state is UpdateState.ROLLBACK_STARTED else spec.update
+    return 0 if config is None else config.delay + (config.monitor or 0)
+
+
+class _Observer:
+    def __init__(self, job: Job, runner: ScenarioRunner) -> None:
+        self._job, self._runner, self._view = job, runner, runner.simulation.view
+        self._without_quorum = Counter[str]()
+        self._most_tasks = Counter[str]()
+        self._evidence = Evidence(job.fault, self._view)
+        self._incomplete_reason = ""
+        self._oom_kills_at_start = 0
+        self._first_oom_kill_at: Instant | None = None
+        self.is_conclusive = True
+
+    def run(self) -> None:
+        runner = self._runner
+        try:
+            runner.form(lambda _now, _end: check_work_limit(runner, TIME_LIMIT))
+        except WorkLimitExceeded as limit:
+            runner.begin_failure, self.is_conclusive = str(limit), False
+        if runner.begin_failure:
+            self._incomplete_reason = runner.begin_failure
+            return
+        self._oom_kills_at_start = len(self._view.truth.oom_kills)
+        try:
+            self._run_until_stable()
+            gap = self._find_failed_event() or self._evidence.find_missing_effect()
+        except WorkLimitExceeded as limit:
+            gap = str(limit)
+        if gap is not None:
+            self._incomplete_reason, self.is_conclusive = self._incomplete_reason or gap, False
+
+    def _find_failed_event(self) -> str | None:
+        """Describe the first scenario event that did not take effect, if there is one.
+
+        Events that failed because of the weakness under test are ignored.
+        """
+        runner = self._runner
+        if runner.simulation.actions.patches.failures:
+            return None  # Already reported; the checks determine why the maintenance stopped.
+        is_short = any(name in find_unready_services(self._view) for name in self._job.services)
+        for premise in runner.find_unmet_premises():
+            event = None if premise.event is None else runner.scenario.events[premise.event]
+            # Once Swarm has stopped restarting a task, a repeated exit finds no container.
+            is_repeated_exit = event is not None and event.verb == "container" and event.id != FAULT
+            if not (is_repeated_exit and is_short):
+                return str(premise)
+        return None
+
+    def _run_until_stable(self) -> None:
+        runner, view = self._runner, self._view
+        changed_at = updated_at = 0
+        containers = None
+        has_patch = any(event.patch for event in runner.scenario.events)
+        max_time = TIME_LIMIT + (_PER_PATCHED_NODE * len(runner.world.hosts) if has_patch else 0)
+        while True:
+            check_work_limit(runner, max_time)
+            runner.advance(runner.end + STEP)
+            now, fault_at = runner.end, view.event_times.fired.get(FAULT)
+            self._evidence.collect(now, has_fired=fault_at is not None)
+            if fault_at is not None and now > fault_at:
+                self._without_quorum.update(filter(self._has_lost_quorum, self._job.services))
+            before, containers = containers, self._get_container_states()
+            self._most_tasks |= Counter(
+                container.service for container in view.truth.containers.values()
+            )
+            if fault_at is not None and self._has_seen_oom_kills(now):
+                return
+            patches = runner.simulation.actions.patches
+            if patches.failures:
+                self._incomplete_reason = patches.failures[0]
+                return
+            if fault_at is None or now <= runner.known_end + STEP:
+                changed_at = updated_at = now
+                continue
+            if containers != before:
+                changed_at = now
+            if not isinstance(self._job.fault, ExpectedRunningImage) or self._is_updating():
+                updated_at = now
+            if self._is_finished(now - changed_at, now - updated_at):
+                return
+
+    def _has_seen_oom_kills(self, now: Instant) -> bool:
+        """Return True if the OOM kills that follow the fault have had time to show their victims.
+
+        Tasks that are killed again and again would keep the swarm from ever becoming stable.
+        """
+        if self._first_oom_kill_at is None:
+            if len(self._view.truth.oom_kills) > self._oom_kills_at_start:
+                self._first_oom_kill_at = now
+            return False
+        return now >= self._first_oom_kill_at + CRASH_LOOP_TIME
+
+    def _get_container_states(self) -> list[tuple[str, bool, bool]]:
+        containers = self._view.truth.containers.values()
+        return [
+            (container.task, container.healthy, container.listening) for container in containers
+        ]
+
+    def _is_updating(self) -> bool:
+        return any(service.updating for service in self._view.committed.services.values())
+
+    def _is_finished(self, unchanged: Duration, since_update: Duration) -> bool:
+        if unchanged < SETTLE_TIME and since_update < CRASH_LOOP_TIME:
+            return False
+        if is_ready(self._view) and not self._has_broken_task():
+            return unchanged >= (
+                SETTLE_TIME_WITH_TRAFFIC if self._runner.scenario.traffic else SETTLE_TIME
+            )
+        if self._view.action_results.not_deployed:
+            return True  # A refused deploy may not have created the observed services.
+        services = [self._view.committed.services_by_name[name] for name in self._job.services]
+        start = max(
+            estimate_restart_time(self._runner.world, facts.service.spec) for facts in services
+        )
+        pause = max(map(_find_update_pause, services))
+        if unchanged >= STALL_TIMEOUT + start + pause or since_update >= CRASH_LOOP_TIME + start:
+            return True
+        if start + pause > TIME_LIMIT and max(unchanged, since_update) >= _ABANDON_AFTER:
+            raise WorkLimitExceeded(describe_time_limit(TIME_LIMIT))
+        return False
+
+    def _has_broken_task(self) -> bool:
+        fault = self._job.fault
+        if not isinstance(fault, ExpectedRunningImage) or fault.listens_after is not None:
+            return False
+        return any(
+            task.desired_state <= TaskState.RUNNING
+            and runs_image(task.spec.container.image, fault.image)
+            for service in self._view.committed.services.values()
+            for task in service.tasks.values()
+        )
+
+    def _has_lost_quorum(self, service: str) -> bool:
+        members = find_quorum_services(self._view, service)
+        reasons = (find_broken_dependency(self._view, member) for member in members)
+        return bool(members) and all(reason.endswith("has no quorum") for reason in reasons)
+
+    def build_observation(self) -> Observation:
+        runner, view = self._runner, self._view
+        fault_at = view.event_times.fired.get(FAULT, 0)
+        missing = [
+            name for name in self._job.services if name not in view.committed.services_by_name
+        ]
+        outcomes = {expectation.name: expectation for expectation in runner.finish().expectations}
+        short, unready = find_shortages(view, runner.world.trace), find_unready_services(view)
+        requests = view.requests.log("customers")
+        if requests.failed((None, fault_at - SECOND)):
+            self._incomplete_reason = "requests failed before the fault was injected"
+        oom_kills = list_oom_kills(view.truth.oom_kills)
+        if oom_kills or (SUSPICION in outcomes and outcomes[SUSPICION].verdict == "fail"):
+            self._incomplete_reason = ""  # The experiment has found what it was looking for.
+        elif SUSPICION in outcomes:
+            self._incomplete_reason = self._incomplete_reason or "the expected failure didn't occur"
+        seconds_each = sum(flow.rate.interval for flow in runner.scenario.traffic) / SECOND
+        data_checkers = {
+            checker.check.service: checker
+            for checker in runner.simulation.expectations.checkers
+            if isinstance(checker, DataKeptChecker)
+        }
+        effects = {}
+        for name in () if missing else self._job.services:
+            service, up = view.committed.services_by_name[name], outcomes[f"{name} is up"].measured
+            is_member = bool(find_quorum_services(view, name))
+            effects[name] = Effect(
+                down=self._without_quorum[name] * STEP / SECOND if is_member else float(up or 0),
+                is_down=self._has_lost_quorum(name) if is_member else not view.truth.serving[name],
+                failing=requests.failed(WHOLE_RUN) * seconds_each,
+                is_failing=requests.failed((runner.end - CRASH_LOOP_TIME, None)) > 0
+                and self._has_broken_task(),
+                has_lost_data=name in data_checkers and bool(data_checkers[name].losses),
+                rivals=tuple(sorted(data_checkers[name].rivals)) if name in data_checkers else (),
+                peak_tasks=self._most_tasks[name],
+                shortage=short[name][1] if name in short else unready.get(name, ""),
+                pending=find_pending_reason(view, name),
+                update=service.update.state.name.lower() if service.update else "",
+                nodes=tuple(
+                    sorted(c.node for c in view.truth.containers.values() if c.service == name)
+                ),
+                start_time=estimate_restart_time(runner.world, service.service.spec),
+            )
+        leader = view.truth.leader if view.has_working_leader() else ""
+        return Observation(
+            seed=runner.seed,
+            fault_at=fault_at,
+            end=runner.end,
+            services=effects,
+            leader=leader,
+            has_begun=not runner.begin_failure,
+            incomplete_reason=self._incomplete_reason,
+            is_conclusive=self.is_conclusive,
+            refusal=next(iter(view.action_results.not_deployed.values()), ""),
+            oom_kills=oom_kills,
+        )

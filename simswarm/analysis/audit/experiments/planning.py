@@ -1,0 +1,187 @@
+"""Chooses the experiments that can reveal a weakness of a stack."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from simswarm.analysis.audit.experiments.kinds import (
+    Crash,
+    Domain,
+    Experiment,
+    Partition,
+    Patch,
+    Release,
+    TaskExit,
+)
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.shared_directories import (
+    find_directory_shared_by_replicas,
+    find_directory_shared_in_failover,
+)
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration
+from simswarm.swarm.base.values import label
+from simswarm.swarm.model.specs import Resources, RestartCondition
+
+SLOW_START: Duration = 30 * SECOND
+"""The minimum start-up time of the image in a slow-start experiment. Twice the service's usual
+start-up time is used if that is longer.
+"""
+QUICK_SLOW_START: Duration = 10 * SECOND
+"""The equivalent of `SLOW_START` for a well-known server that has no data to load or recover."""
+START_TIMES = (SECOND, MINUTE)
+"""The alternative start-up times to test when a service's start-up time is only assumed."""
+WINDOW: Duration = 2 * MINUTE
+"""The value of `restart_policy.window` that the audit's fixes propose. Policies with a longer
+window are not tested.
+"""
+MAX_TESTED_ATTEMPTS = 50
+"""The largest `restart_policy.max_attempts` for which the audit tests what happens when all restart
+attempts are used up.
+"""
+_MAX_ATTEMPTS_WITH_WINDOW = 10
+CAPACITY_SEEDS = (1, 2, 3)
+"""The seeds for experiments whose result depends on the placement of all tasks."""
+
+
+def list_experiments(setup: Setup) -> list[Experiment]:
+    """Return the experiments that need no earlier results, longest-running first."""
+    experiments: list[Experiment] = [Patch()]
+    for name, profile in setup.profiles.items():
+        if name in setup.audit_input.missing.unchecked_services:
+            continue
+        experiments += [Release(name, "broken"), Release(name, "good")]
+        if profile.storage.local and profile.tasks < len(profile.nodes):
+            experiments.append(Release(name, "relocated"))
+        if profile.has_health_check:
+            usual = QUICK_SLOW_START if profile.starts_quickly else SLOW_START
+            slow = max(usual, 2 * setup.get_start_up_time(name))
+            experiments.append(Release(name, "slow", slow))
+        if profile.restart.condition != RestartCondition.ANY:
+            experiments.append(TaskExit(name))
+        restart = profile.restart
+        max_attempts = _MAX_ATTEMPTS_WITH_WINDOW if restart.window else MAX_TESTED_ATTEMPTS
+        if 0 < restart.max_attempts <= max_attempts and (restart.window or 0) <= WINDOW:
+            experiments.append(TaskExit(name, 1, restart.max_attempts + 1))
+        if (node := _choose_node_to_isolate(setup, profile)) is not None:
+            experiments.append(Partition(name, node))
+    return list(
+        dict.fromkeys((*experiments, *_list_node_crashes(setup), *_list_domain_crashes(setup)))
+    )
+
+
+def list_crashes_after_patch(setup: Setup, patch_observation: Observation) -> Iterator[Crash]:
+    """Yield a crash of each node that maintenance has made a single point of failure."""
+    for name, profile in setup.profiles.items():
+        before, after = setup.get_baseline_nodes(name), patch_observation.services[name].nodes
+        needed = profile.tasks // 2 + 1 if profile.quorum == (name,) else profile.tasks
+        for node in dict.fromkeys(after):
+            if profile.tasks > 1 and after.count(node) >= needed > before.count(node):
+                yield Crash((node,), is_after_patch=True)
+
+
+def list_patch_retries(setup: Setup, blocked_observation: Observation) -> Iterator[Patch]:
+    """Yield a second rolling maintenance experiment if a service blocked the first.
+
+    This applies to services with the restart condition `none`.
+    """
+    restarted = tuple(
+        name
+        for name, profile in setup.profiles.items()
+        if profile.restart.condition == RestartCondition.NONE
+    )
+    is_cause = any(
+        effect.shortage
+        for name, effect in blocked_observation.services.items()
+        if name in restarted
+    )
+    if is_cause and len(restarted) < len(setup.profiles):
+        yield Patch(restarted)
+
+
+def _choose_node_to_isolate(setup: Setup, profile: Profile) -> str | None:
+    """Return a node whose partition could leave two writers on a service's data, if any."""
+    can_fail_over = profile.is_replicated and len(profile.nodes) > 1
+    data = profile.storage.data
+    if not can_fail_over or find_directory_shared_in_failover(data) is None:
+        return None
+    if find_directory_shared_by_replicas(profile.spec, data, must_share_node=False):
+        return None  # It has two writers even without a fault.
+    # A single task is moved to the node. Several tasks stay where they are.
+    nodes = profile.nodes if profile.tasks == 1 else setup.get_baseline_nodes(profile.name)
+    managers = setup.audit_input.scenario.cluster.manager_names
+    if workers := [node for node in nodes if node not in managers]:
+        return workers[0]
+    # Without a majority of the managers, Swarm starts no second task.
+    return nodes[0] if len(managers) > 2 else None
+
+
+def _list_node_crashes(setup: Setup) -> Iterator[Crash]:
+    """Yield single-node crashes.
+
+    Nodes with the same role and tasks are usually tested only once.
+    """
+    assert setup.baseline is not None
+    leader, cluster = setup.baseline.leader, setup.audit_input.scenario.cluster
+    equivalent = {
+        (
+            node == leader,
+            node in cluster.manager_names,
+            tuple(setup.get_baseline_nodes(name).count(node) for name in setup.profiles),
+        ): node
+        for node in (*setup.nodes, leader)
+    }
+    reserves = any(
+        profile.spec.task.reservations != Resources() for profile in setup.profiles.values()
+    )
+    if reserves and setup.audit_input.is_cluster_known:  # the free capacity depends on the seed
+        nodes = dict.fromkeys((*setup.nodes, leader))
+        yield from (Crash((node,), seed=seed) for node in nodes for seed in CAPACITY_SEEDS)
+    else:
+        yield from (Crash((node,)) for node in sorted(equivalent.values()))
+    movable = [
+        profile
+        for profile in setup.profiles.values()
+        if profile.is_replicated and profile.tasks == 1
+    ]
+    if single := tuple(
+        profile.name for profile in movable if leader in profile.nodes and not profile.quorum
+    ):
+        yield Crash((leader,), colocated=single)
+    for quorum in dict.fromkeys(profile.quorum for profile in movable if profile.quorum):
+        fitting = {
+            node: tuple(
+                profile.name
+                for profile in movable
+                if profile.quorum == quorum and node in profile.nodes
+            )
+            for node in setup.nodes
+        }
+        node = max(fitting, key=lambda node: len(fitting[node]))
+        yield Crash((node,), colocated=fitting[node][: len(quorum) // 2 + 1])
+
+
+def _list_domain_crashes(setup: Setup) -> Iterator[Crash]:
+    cluster = setup.audit_input.scenario.cluster
+    domains: dict[tuple[str, ...], Domain] = {}
+    zones = {machine.name: label(machine.labels, "zone") for machine in cluster.machines}
+    for zone in dict.fromkeys(filter(None, zones.values())):
+        domains[tuple(node for node in zones if zones[node] == zone)] = Domain("zone", zone)
+    for rack, nodes in cluster.physical_network.racks.items():
+        if all(set(nodes) != set(known) for known in domains):
+            domains[tuple(nodes)] = Domain("rack", rack)
+    for nodes, domain in domains.items():
+        if not nodes or set(setup.nodes) <= set(nodes):
+            continue
+        yield Crash(nodes, domain)
+        # The scheduler spreads replicas over nodes; over zones only if configured to.
+        colocated = tuple(
+            name
+            for name, profile in setup.profiles.items()
+            if profile.is_replicated
+            and 1 < profile.tasks <= len(set(nodes) & set(profile.nodes))
+            and not profile.spec.task.placement.preferences
+        )
+        if colocated:
+            yield Crash(nodes, domain, colocated)

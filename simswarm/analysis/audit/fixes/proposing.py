@@ -1,0 +1,159 @@
+"""Proposes a change or advice for each finding."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simswarm.analysis.audit.checks.findings import Finding, Key
+from simswarm.analysis.audit.checks.limitations import explain_limitation
+from simswarm.analysis.audit.checks.memory import advise_on_memory
+from simswarm.analysis.audit.experiments.kinds import Crash, Experiment, Partition, Release
+from simswarm.analysis.audit.experiments.planning import WINDOW
+from simswarm.analysis.audit.experiments.probe import Probe
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY
+from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
+from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal
+from simswarm.analysis.audit.fixes.releases import propose_release_fix
+from simswarm.analysis.audit.fixes.safety import (
+    IF_CAPACITY,
+    IF_SERVER,
+    IF_STATELESS,
+    UNSAFE,
+    is_capacity_unknown,
+    is_data_safe_during_restart,
+    is_restart_triggering_key,
+)
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.write import format_flow_style
+from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
+
+_ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
+_ADVICE = {
+    "untagged-image": "add the tag of the version that runs now; an older one may refuse the data",
+    "managers": "use three managers, or five, with no majority in any one zone or rack",
+    "no-room": "add an eligible node, or lower the service's reservations",
+    "never-starts": "change the service or the cluster: simswarm check shows the reason",
+    "quorum": "move each quorum member's data to a separate node, then pin the member there",
+    "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
+    "update-stuck": "use order: stop-first, or leave capacity for one more task",
+}
+
+
+def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Proposal]:
+    """Return a proposal for each finding."""
+    losing = [
+        finding.service
+        for finding in findings
+        if finding.check == "data-left-behind" and finding.service
+    ]
+    pins = {name: pin for pin in plan_node_pins(setup, losing) for name in pin.services}
+    result = {}
+    for finding in findings:
+        if (reason := explain_limitation(setup, finding)) is not None:
+            result[finding.key] = Proposal(reason, is_limitation=True)
+            continue
+        if finding.check == "quorum" and isinstance(finding.experiment, Release):
+            result[finding.key] = Proposal(_ONE_MEMBER_AT_A_TIME)
+            continue
+        if finding.check in _ADVICE:
+            result[finding.key] = Proposal(_ADVICE[finding.check])
+            continue
+        profile = setup.profiles[finding.service or ""]
+        proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
+        if proposal.keys and profile.may_run_once:
+            proposal = Proposal(f"{IF_SERVER}: {proposal.description}")
+        elif any(map(is_restart_triggering_key, proposal.keys)) and not is_data_safe_during_restart(
+            setup, profile, gets_pin=profile.name in pins
+        ):
+            proposal = Proposal(f"{proposal.description}; {UNSAFE}")
+        result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
+    return result
+
+
+def _withhold_if_input_is_missing(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:
+    """Turn a change into advice if it affects a service whose settings have placeholders."""
+    pin = proposal.pin
+    affected = (profile.name,) if pin is None else (*pin.services, *pin.readers)
+    variable = setup.audit_input.missing.find_variable_blocking_fix(affected)
+    if variable is None or not proposal.keys:
+        return proposal
+    # The pin stays in the proposal, so that the changes which rely on it are withheld too.
+    description = f"set {variable} to have this fix tested: {proposal.description}"
+    return Proposal(description, pin=pin)
+
+
+def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None) -> Proposal:
+    keys: Keys
+    if isinstance(probe := finding.experiment, Probe):
+        return Proposal(probe.fix_description, probe.fix_keys, probe.fix_tradeoff)
+    match finding.check:
+        case "out-of-memory":
+            return Proposal(advise_on_memory(setup, profile))
+        case "data-left-behind":
+            return propose_data_fix(profile, pin)
+        case "broken-release" | "deploy-loses-requests":
+            return propose_release_fix(setup, profile, is_broken=finding.check == "broken-release")
+        case "two-writers" if isinstance(finding.experiment, Partition):
+            # A pin would give up the failover for which the user chose shared storage.
+            return Proposal(
+                "pin each task to one node and fail over by hand, or use storage that only one "
+                "node can attach"
+            )
+        case "two-writers" if not isinstance(finding.experiment, Release):
+            return Proposal("give each service its own volume or directory")
+        case "two-writers" if profile.tasks > 1:
+            return Proposal("run one replica, or give each replica its own volume")
+        case "two-writers":
+            return Proposal("order: stop-first", STOP_FIRST, ("a deploy interrupts the service",))
+        case "never-restarted":
+            return _propose_restart_fix(profile.restart)
+        case "slow-start":
+            period: Duration = max(MINUTE, 3 * setup.get_start_up_time(profile.name))
+            keys = {("healthcheck", "start_period"): format_duration(period)}
+            tradeoff = (
+                "the service's tasks restart once",
+                "a hanging task is stopped later",
+            )
+            return Proposal(f"a start_period of {format_duration(period)}", keys, tradeoff)
+        case "single-zone" if finding.severity == "blip" and _is_zone_failure(finding.experiment):
+            keys = {("deploy", "placement", "preferences"): [{"spread": "node.labels.zone"}]}
+            return Proposal("spread the service over zones (takes effect at its next deploy)", keys)
+    return _propose_placement_fix(setup, finding, profile)
+
+
+def _is_zone_failure(experiment: Experiment) -> bool:
+    return (
+        isinstance(experiment, Crash)
+        and experiment.domain is not None
+        and experiment.domain.kind == "zone"
+    )
+
+
+def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
+    policy = {}
+    if restart.condition != RestartCondition.ANY:
+        policy["condition"] = "any"
+    if restart.max_attempts and restart.window is None:
+        policy["window"] = format_duration(WINDOW)
+    if not policy:
+        return Proposal("remove max_attempts")
+    keys: Keys = {("deploy", "restart_policy", key): value for key, value in policy.items()}
+    return Proposal(
+        f"restart_policy: {format_flow_style(policy)}", keys, ("the service's tasks restart once",)
+    )
+
+
+def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
+    if finding.severity == "outage":
+        return Proposal("relax the constraints, or label more nodes, so that the task can move")
+    if profile.tasks > 1 or not profile.is_replicated:
+        return Proposal("rebalance the tasks after maintenance: docker service update --force")
+    if profile.may_hold_state:
+        return Proposal(f"replicas: 2, {IF_STATELESS}")
+    if profile.uses_host_network:
+        return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible")
+    if is_capacity_unknown(setup, profile):
+        return Proposal(f"replicas: 2, {IF_CAPACITY}")
+    return Proposal("replicas: 2", {REPLICAS_KEY: 2}, ("one more task",))

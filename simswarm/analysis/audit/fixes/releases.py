@@ -1,0 +1,100 @@
+"""Proposes the update settings and health checks that make releases safe."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from simswarm.analysis.audit.checks.limitations import NO_ROLLBACK
+from simswarm.analysis.audit.experiments.kinds import BROKEN_RELEASE_LIFETIME
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
+from simswarm.analysis.audit.fixes.proposal import HEALTH_TEST_KEY, YOUR_COMMAND, Proposal
+from simswarm.analysis.audit.fixes.safety import (
+    IF_CAPACITY,
+    IF_STATELESS,
+    is_capacity_unknown,
+    is_data_safe_during_restart,
+)
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
+
+
+def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> Proposal:
+    """Return update settings that contain a broken release, or make a good release seamless."""
+    needs_own_node = bool(get_max_tasks_per_node(profile.spec)) or profile.uses_host_network
+    can_overlap = not (
+        profile.may_hold_state or needs_own_node or is_capacity_unknown(setup, profile)
+    )
+    proposal = _build_update_settings(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
+    if proposal.needs_capacity and is_broken:
+        fallback = _build_update_settings(setup, profile, is_broken=True, can_overlap=False)
+        return replace(proposal, fallback=fallback if fallback.keys else None)
+    if proposal.keys:
+        return proposal
+    if is_broken and profile.storage.has_versioned_data:
+        return Proposal(NO_ROLLBACK, is_limitation=True)
+    if profile.tasks == 1 and not can_overlap:
+        if needs_own_node or profile.storage.has_data_mount or profile.storage.is_store:
+            return Proposal("the old task must stop before the new one starts", is_limitation=True)
+        condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
+        return Proposal(f"a health check and order: start-first, {condition}")
+    return Proposal("none found; see docs/how-to/deploy.md for other possible causes")
+
+
+def _build_update_settings(
+    setup: Setup, profile: Profile, *, is_broken: bool, can_overlap: bool
+) -> Proposal:
+    """Return the safe update settings that a service lacks; `keys` is empty if there are none."""
+    update = profile.spec.update or UpdateConfig(parallelism=1)
+    keys: dict[tuple[str, ...], Any] = {}
+    parts, tradeoff = [], []
+
+    def set_update_key(key: str, value: str | int) -> None:
+        keys[*UPDATE_KEY, key] = value
+        parts.append(f"{key}: {value}")
+
+    # Adding a health check replaces the tasks, which empties a store without a volume.
+    can_restart = is_data_safe_during_restart(setup, profile, gets_pin=False)
+    has_spare_task = can_overlap or profile.tasks > 1
+    check_helps = has_spare_task or is_broken
+    if not profile.has_health_check and profile.route and check_helps and can_restart:
+        keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
+        keys["healthcheck", "start_period"] = "60s"
+        parts.append("a health check")
+    if can_overlap and update.order != UpdateOrder.START_FIRST:
+        set_update_key("order", "start-first")
+        tradeoff.append("two versions run side by side during a deploy")
+    elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
+        set_update_key("parallelism", 1)
+    if is_broken:
+        if not profile.storage.has_versioned_data:
+            if update.failure_action != FailureAction.ROLLBACK:
+                set_update_key("failure_action", "rollback")
+        elif update.failure_action == FailureAction.CONTINUE:
+            set_update_key("failure_action", "pause")
+        if (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
+            set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
+        if update.max_failure_ratio:
+            set_update_key("max_failure_ratio", 0)
+    elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(profile)):
+        keys["deploy", "labels", label] = "true"
+        parts.append(f"the label {label}")
+        tradeoff.append("load balancing moves from Traefik to Swarm")
+    return Proposal(", ".join(parts), keys, tuple(tradeoff))
+
+
+def _get_virtual_ip_label(profile: Profile) -> str:
+    """Return the label that makes Traefik use the service's virtual IP.
+
+    Return an empty string if the service uses sticky sessions, DNS round robin or Traefik 1 labels.
+    """
+    keys = [key.lower() for key, _ in profile.spec.labels]
+    endpoint = profile.spec.endpoint
+    is_version_1 = any(key.startswith(("traefik.port", "traefik.frontend")) for key in keys)
+    if is_version_1 or any("sticky" in key for key in keys) or (endpoint and endpoint.mode):
+        return ""
+    provider = "swarm" if any(key.startswith("traefik.swarm.") for key in keys) else "docker"
+    return f"traefik.{provider}.lbswarm"

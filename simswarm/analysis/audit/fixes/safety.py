@@ -1,0 +1,52 @@
+"""Decides whether a change to a service is safe, and words the conditions if that is unknown."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
+from simswarm.swarm.model.specs import Resources, UpdateConfig, UpdateOrder
+
+UNSAFE = "apply it by hand, because it replaces a task whose state may be lost"
+IF_STATELESS = "if it keeps no state in its container"
+IF_SERVER = (
+    "the service may be a one-off command (see audit.one_shot), which a change could rerun. "
+    "If it is a server"
+)
+IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
+
+
+def is_data_safe_during_restart(setup: Setup, profile: Profile, *, gets_pin: bool) -> bool:
+    """Return True if a replacement task is guaranteed exclusive access to the service's data.
+
+    The result does not rely on the experiments, which may use assumed labels or may not have run.
+    """
+    storage = profile.storage
+    if gets_pin or not profile.may_hold_state:
+        return True
+    if storage.is_volume_missing or storage.unnamed or storage.seems_shared:
+        return False
+    if not storage.has_data_mount:
+        return not (storage.is_store or profile.quorum)
+    if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+        return False
+    if not storage.local or not profile.is_replicated:
+        return True
+    is_certain = setup.audit_input.has_known_nodes(profile.spec) or len(setup.nodes) == 1
+    return len(profile.nodes) == 1 and (is_certain or profile.is_pinned_by_name)
+
+
+def is_restart_triggering_key(path: tuple[str, ...]) -> bool:
+    """Return True if changing a key of a service replaces its tasks."""
+    return path[0] in ("healthcheck", "stop_grace_period") or path[1] == "restart_policy"
+
+
+def is_capacity_unknown(setup: Setup, profile: Profile) -> bool:
+    """Return True if it is unknown whether the cluster can fit an additional task of a service.
+
+    This is the case if the task needs a port or resources, and the user has not described the
+    cluster.
+    """
+    task = profile.spec.task
+    needs_capacity = bool(get_max_tasks_per_node(profile.spec)) or task.reservations != Resources()
+    return needs_capacity and not setup.audit_input.is_cluster_known

@@ -1,0 +1,260 @@
+"""Tests proposals by repeating the experiments with them, and keeps those that help."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
+from simswarm.analysis.audit.checks.findings import Finding, Key
+from simswarm.analysis.audit.experiments.kinds import Experiment, Release
+from simswarm.analysis.audit.experiments.setup import Setup, build_setup
+from simswarm.analysis.audit.experiments.weakness import compute_downtime
+from simswarm.analysis.audit.fixes.changes import Changes, combine_proposals
+from simswarm.analysis.audit.fixes.proposal import Proposal
+from simswarm.analysis.audit.fixes.safety import UNSAFE
+from simswarm.analysis.audit.inputs.origin import find_origin
+from simswarm.analysis.audit.results import StackResults
+from simswarm.analysis.audit.rounds import ExperimentRunner
+
+_CHECKS_AFFECTED_BY_PINS = ("single-node", "patching")
+_PINNING_TRADEOFF = "the pinned node is a single point of failure, also during maintenance"
+_CAPACITY_CHECKS = ("no-room", "out-of-memory", "update-stuck", "never-starts")
+
+
+@dataclass(frozen=True)
+class Fix:
+    """A proposed change that was tested together with all other fixes."""
+
+    description: str
+    changes: Changes
+    left: Finding | None
+    """The finding that remains after the fix, or None if the fix resolves it."""
+    left_by_override: Finding | None
+    """The finding that remains if only the override file is applied, without the manual edits in
+    `changes.by_hand`.
+    """
+    tradeoff: tuple[str, ...]
+
+    @property
+    def holds(self) -> bool:
+        """True if the fix resolves the finding."""
+        return self.left is None
+
+
+@dataclass(frozen=True)
+class FixResults:
+    """The outcome of testing the proposals of an audit."""
+
+    fixes: Mapping[Key, Fix]
+    """The proposals that passed the test."""
+    advice: Mapping[Key, str]
+    """The advice for the findings without such a fix."""
+    changes: Changes
+    """The combined changes of all fixes."""
+
+
+def try_proposals(
+    runner: ExperimentRunner, setup: Setup, original: StackResults, proposed: Mapping[Key, Proposal]
+) -> FixResults:
+    """Test all proposed fixes together, and drop the fixes that are harmful or ineffective."""
+    audit_input, before = setup.audit_input, original.findings
+    rules = audit_input.acceptance_rules
+    advice = {key: proposal.description for key, proposal in proposed.items() if not proposal.keys}
+    chosen = {
+        key: proposal
+        for key, proposal in proposed.items()
+        if proposal.keys and not find_acceptance_reason(before[key], before.values(), rules)
+    }
+    while True:
+        for key in _find_unpinned_proposals(chosen, proposed):
+            advice[key] = f"{chosen.pop(key).description}; {UNSAFE}"
+        changes = combine_proposals(
+            ((key[1] or "", proposal) for key, proposal in chosen.items()),
+            audit_input.version,
+            audit_input.origins,
+        )
+        if not chosen:
+            return FixResults({}, advice, changes)
+        trial = _run_trial(runner, setup, changes.complete, changes.labels, changes.version)
+        withdrawn = dict(_find_proposals_to_drop(chosen, original, trial))
+        if not withdrawn:
+            break
+        for key, reason in withdrawn.items():
+            if (fallback := chosen.pop(key).fallback) is not None:
+                chosen[key] = fallback
+            else:
+                advice[key] = reason
+    if not changes.by_hand:
+        override_trial = trial
+    elif not changes.override:
+        override_trial = original
+    else:
+        reported = [
+            before[key].experiment
+            for key, proposal in chosen.items()
+            if _is_partly_manual(key, proposal, audit_input.version)
+        ]
+        override_trial = _run_override_trial(runner, setup, changes, reported)
+    fixes = {
+        key: _build_tested_fix(key, proposal, original, trial, override_trial)
+        for key, proposal in chosen.items()
+    }
+    return FixResults(fixes, advice, changes)
+
+
+def _run_trial(
+    runner: ExperimentRunner,
+    setup: Setup,
+    keys: Mapping[str, Any],
+    labels: Mapping[str, str],
+    version: str | None,
+) -> StackResults:
+    changed = build_setup(setup.audit_input.with_override(keys, labels, version))
+    return runner.run_all(StackResults(changed), "testing the fixes")
+
+
+def _run_override_trial(
+    runner: ExperimentRunner, setup: Setup, changes: Changes, experiments: Sequence[Experiment]
+) -> StackResults:
+    """Repeat experiments with only the override file applied, without the manual edits."""
+    keys, labels, version = changes.override, changes.labels, setup.audit_input.version
+    releases = [experiment for experiment in experiments if isinstance(experiment, Release)]
+    if len(releases) < len(experiments):
+        # Which node failure is the worst depends on the placement, so all must be repeated.
+        return _run_trial(runner, setup, keys, labels, version)
+    changed = build_setup(setup.audit_input.with_override(keys, labels, version))
+    trial = StackResults(changed)
+    if releases and runner.observe_baseline(trial):
+        running = trial.setup.profiles
+        runner.run(trial, (item for item in releases if item.service in running))
+    return trial
+
+
+def _find_unpinned_proposals(
+    chosen_proposals: Mapping[Key, Proposal], all_proposals: Mapping[Key, Proposal]
+) -> list[Key]:
+    """Return the keys of the proposed fixes that need a node pin that no chosen fix provides."""
+    unpinned = {
+        key[1]
+        for key, proposal in all_proposals.items()
+        if proposal.pin and key not in chosen_proposals
+    }
+    return [key for key in chosen_proposals if key[1] in unpinned]
+
+
+def _find_proposals_to_drop(
+    chosen: Mapping[Key, Proposal], original: StackResults, trial: StackResults
+) -> Iterator[tuple[Key, str]]:
+    """Yield the key of each proposal to drop, with advice for the user.
+
+    Proposals that exhausted the cluster's capacity are dropped first. If there are none, the
+    ineffective proposals are dropped.
+    """
+    before, after = original.findings, trial.findings
+    capacity_findings = [
+        effect
+        for effect in _find_fix_side_effects(original, trial)
+        if effect.check in _CAPACITY_CHECKS
+    ]
+    adding_tasks = {key: proposal for key, proposal in chosen.items() if proposal.needs_capacity}
+    suspects = [
+        key
+        for key in adding_tasks
+        if any(finding.service == key[1] for finding in capacity_findings)
+    ]
+    if capacity_findings and adding_tasks:
+        for key in suspects or adding_tasks:
+            yield key, f"none: with {chosen[key].description}, {capacity_findings[0].message}"
+        return
+    baseline = trial.setup.baseline
+    for key, proposal in chosen.items():
+        if baseline is None or key[1] not in baseline.services:
+            yield key, f"none: with {proposal.description}, the service never starts"
+        elif incomplete_reason := _find_inconclusive_reason(before[key], original, trial):
+            yield (
+                key,
+                f"{proposal.description} may help, but its test was inconclusive: "
+                f"{incomplete_reason}",
+            )
+        elif key in after and not _is_improvement(after[key], before[key]):
+            yield key, f"none: {proposal.description} was tested and does not help"
+
+
+def _find_inconclusive_reason(
+    finding: Finding, original: StackResults, trial: StackResults
+) -> str | None:
+    """Return the reason why a finding's experiment could not be completed with the fixes applied.
+
+    Return None if the experiment was completed, or was already incomplete without the fixes.
+    """
+    before, after = (results.observations.get(finding.experiment) for results in (original, trial))
+    return (
+        after.incomplete_reason
+        if after and after.incomplete_reason and not (before and before.incomplete_reason)
+        else None
+    )
+
+
+def _is_partly_manual(key: Key, proposal: Proposal, version: str | None) -> bool:
+    """Return True if a proposal has both keys for the override file and edits to make by hand."""
+    changes = combine_proposals([(key[1] or "", proposal)], version)
+    return bool(changes.by_hand and changes.override)
+
+
+def _is_improvement(after: Finding, before: Finding) -> bool:
+    return before.is_worse_than(after) or after.seconds < before.seconds
+
+
+def _find_fix_side_effects(original: StackResults, trial: StackResults) -> list[Finding]:
+    """Return the findings that are new or more severe after the proposed fixes were applied."""
+    before, examined = original.findings, {None, *original.setup.profiles}
+    return [
+        finding
+        for key, finding in trial.findings.items()
+        if finding.service in examined and finding.is_worse_than(before.get(key))
+    ]
+
+
+def _build_tested_fix(
+    key: Key,
+    proposal: Proposal,
+    original: StackResults,
+    trial: StackResults,
+    override_trial: StackResults,
+) -> Fix:
+    """Build the `Fix` for a tested proposal.
+
+    `trial` is the result with all changes applied; `override_trial` is the result with only the
+    override file, without the manual edits.
+    """
+    origin = find_origin(original.setup.audit_input.origins, key[1])
+    own_changes = combine_proposals([(key[1] or "", proposal)], origin.version)
+    effects = [
+        effect for effect in _find_fix_side_effects(original, trial) if effect.service == key[1]
+    ]
+    costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]
+    if key[0] == "two-writers":
+        costs = []  # The old task merely hid these findings, at the risk of damaging the data.
+    elif proposal.pin is not None:
+        costs = (
+            [_PINNING_TRADEOFF]
+            if any(effect.check in _CHECKS_AFFECTED_BY_PINS for effect in effects)
+            else []
+        )
+    remaining = trial.findings.get(key)
+    if key[0] == "broken-release" and key[1]:
+        seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])
+        if seconds > 0:
+            costs.append("a broken release still causes a short downtime")
+    remaining_with_override = (
+        override_trial.findings.get(key) if own_changes.by_hand and own_changes.override else None
+    )
+    return Fix(
+        proposal.description,
+        own_changes,
+        remaining,
+        remaining_with_override,
+        tuple(dict.fromkeys((*costs, *proposal.tradeoff))),
+    )

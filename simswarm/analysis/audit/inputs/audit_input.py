@@ -1,0 +1,208 @@
+"""Defines the input of an audit: a stack, its cluster, and the known behavior of its images.
+
+Invariant: `AuditInput.data` is a scenario without events that needs no file, so every experiment
+is self-contained too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+
+from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
+from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDeclarations
+from simswarm.analysis.audit.inputs.missing_input import MissingInput
+from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
+from simswarm.files.problems import Place
+from simswarm.runner.results.result import Json
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.grammar.targets import Named, parse_targets
+from simswarm.scenario.loading.load import load_data
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes, may_target_select_node
+from simswarm.scenario.loading.stack_files import LOCKED
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.audit import AuditSettings
+from simswarm.scenario.text.settings import set_value_at_path
+from simswarm.swarm.model.constraints import Subject, parse
+from simswarm.swarm.model.specs import Resources, ServiceSpec
+
+NODE_STATES = ("drain", "pause_node", "crash")
+
+
+@dataclass(frozen=True)
+class AuditInput:
+    """The input of an audit: a stack and the cluster that it runs on."""
+
+    data: Json
+    """The scenario, without `stack`."""
+    stacks: Mapping[str, Json]
+    """The content of each stack by name, in the format of a locked scenario."""
+    origins: Sequence[StackOrigin]
+    cluster_knowledge: ClusterKnowledge
+    assumptions: Sequence[Assumption]
+    """The cluster settings that were assumed so that the stack can run."""
+    node_states: Sequence[Json] = ()
+    """The events at 0 s that leave nodes drained, paused or down."""
+    warnings: Sequence[str] = ()
+    earlier_labels: Mapping[str, str] = field(default_factory=dict)
+    """The node label to which each service is pinned in the existing override file that this audit
+    replaces.
+    """
+    inspected_images: Mapping[str, bool] = field(default_factory=dict)
+    """For each image that was looked up on the local engine, whether it was found."""
+    declarations: StackDeclarations = field(default_factory=StackDeclarations)
+    """The declarations in the stack files. `data` includes the part that affects runs."""
+    missing: MissingInput = field(default_factory=MissingInput)
+    """The variables and files for which `stacks` contains placeholders."""
+
+    @property
+    def name(self) -> str:
+        """The name of the scenario, or of the first stack file."""
+        return str(self.data["name"])
+
+    @property
+    def is_cluster_known(self) -> bool:
+        """True if the user has described the cluster, including its labels and node sizes."""
+        return self.cluster_knowledge is ClusterKnowledge.FULL
+
+    def has_known_nodes(self, spec: ServiceSpec) -> bool:
+        """Return True if no assumption decides which nodes satisfy a service's constraints."""
+        if self.cluster_knowledge is not ClusterKnowledge.NODE_COUNT:
+            return self.is_cluster_known
+        constraints = parse(spec.task.placement.constraints)
+        return all(constraint.subject is Subject.ROLE for constraint in constraints)
+
+    def has_known_capacity(self, spec: ServiceSpec) -> bool:
+        """Return True if no assumption decides how many tasks of a service fit on the nodes."""
+        is_size_relevant = spec.task.reservations != Resources()
+        return self.is_cluster_known or (self.has_known_nodes(spec) and not is_size_relevant)
+
+    @property
+    def scenario_data(self) -> Json:
+        """The scenario data, including `stack`."""
+        return {**self.data, "stack": self.stacks.get("") or dict(self.stacks)}
+
+    @cached_property
+    def scenario(self) -> Scenario:
+        """The parsed and validated scenario."""
+        return load_data(deepcopy(self.scenario_data))
+
+    @property
+    def settings(self) -> AuditSettings:
+        """The settings under the scenario's `audit` key."""
+        return AuditSettings.model_validate(self.data.get("audit", {}))
+
+    @cached_property
+    def acceptance_rules(self) -> list[AcceptanceRule]:
+        """The user's decisions to accept findings."""
+        return self.declarations.list_rules(self.settings)
+
+    def is_declared_one_shot(self, service: str) -> bool | None:
+        """Return whether a service is listed in `one_shot`, or None if no such list applies."""
+        in_stack, listed = self.declarations.is_one_shot.get(service), self.settings.one_shot
+        if listed is None:
+            return in_stack
+        return service in listed or bool(in_stack)
+
+    @cached_property
+    def unavailable_nodes(self) -> frozenset[str]:
+        """The nodes that are drained, paused or down from the start."""
+        cluster = self.scenario.cluster
+        actions = (event[verb] for event in self.node_states for verb in event.keys() & NODE_STATES)
+        chosen = [target for action in actions for target in parse_targets(action["target"])]
+        racks = cluster.physical_network.racks
+        in_racks = (node for rack in racks if Named(rack) in chosen for node in racks[rack])
+        named = (
+            node.name
+            for node in build_scheduler_nodes(cluster)
+            if any(may_target_select_node(t, node) for t in chosen)
+        )
+        return frozenset((*named, *in_racks))
+
+    @property
+    def version(self) -> str | None:
+        """The oldest `version` of the stacks."""
+        return min((origin.version for origin in self.origins), key=parse_minor_version)
+
+    def locate_key(self, service: str | None, *keys: str) -> Place:
+        """Return the source location of a service's key, or of the service if the key is absent."""
+        return find_origin(self.origins, service).locate_key(service, *keys)
+
+    def without_services(self, services: Collection[str]) -> AuditInput:
+        """Return a copy without the given services and without any references to them."""
+        stacks = deepcopy(dict(self.stacks))
+        for prefix, file in list_stack_files(stacks):
+            file["services"] = {
+                key: definition
+                for key, definition in file.get("services", {}).items()
+                if f"{prefix}{key}" not in services
+            }
+        return replace(self, data=remove_service_references(self.data, services), stacks=stacks)
+
+    def with_override(
+        self, services: Mapping[str, Json], labels: Mapping[str, str], version: str | None
+    ) -> AuditInput:
+        """Return a copy of the audit input with a Compose override file applied.
+
+        Args:
+            services: The keys of the override, by service.
+            labels: The node that gets each of these labels, with the value `true`.
+            version: The `version` to which older stack files are raised.
+        """
+        stacks, data = deepcopy(dict(self.stacks)), self.data
+        for content in stacks.values():
+            own = {
+                f"{prefix}{key}": key
+                for prefix, file in list_stack_files({"": content})
+                for key in file.get("services", {})
+            }
+            override = {"services": {own[name]: services[name] for name in services if name in own}}
+            override |= {key: content[key] for key in content.keys() & {"version"}}
+            locked = content.setdefault(LOCKED, {})
+            locked["more"] = [*locked.get("more", ()), override]
+        if version != self.version:
+            for _, file in list_stack_files(stacks):
+                if parse_minor_version(file.get("version")) < parse_minor_version(version):
+                    file["version"] = version
+        for label, node in labels.items():
+            data, _ = set_value_at_path(data, f'cluster.nodes.{node}.labels["{label}"]', "true")
+        return replace(self, data=data, stacks=stacks)
+
+
+def list_stack_files(stacks: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:
+    """Yield the content of each stack file, with the prefix that the names of its services get."""
+    for content in stacks.values():
+        locked = content.get(LOCKED, {})
+        prefix = f"{locked['namespace']['name']}_" if "namespace" in locked else ""
+        yield from ((prefix, file) for file in (content, *locked.get("more", ())))
+
+
+def remove_service_references(data: Json, services: Collection[str]) -> Json:
+    """Remove services from a scenario's `copy`, `applications` and `traffic`."""
+
+    def application(keys: Json) -> Json:
+        keys = dict(keys)
+        if "calls" in keys:
+            keys["calls"] = [call for call in keys["calls"] if call.get("to") not in services]
+        if "needs" in keys:
+            keys["needs"] = {to: how for to, how in keys["needs"].items() if to not in services}
+        return keys
+
+    if "copy" in data:
+        known = data["copy"]["services"].items()
+        data = data | {
+            "copy": {"services": {key: service for key, service in known if key not in services}}
+        }
+    applications = data.get("applications", {}).items()
+    return data | {
+        "applications": {
+            key: application(keys) for key, keys in applications if key not in services
+        },
+        "traffic": [
+            flow
+            for flow in data.get("traffic", ())
+            if not any(flow.get(key) in services for key in ("to", "through", "from"))
+        ],
+    }

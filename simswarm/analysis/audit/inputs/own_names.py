@@ -1,0 +1,81 @@
+"""Distinguishes a stack's own volumes, networks, secrets and configs from those with full names.
+
+Docker calls the volume `data` of the stack `shop` `shop_data`, but a simulation deploys a single
+stack without a name. A version that only makes `data` external would seem to keep the volume.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from copy import deepcopy
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
+from simswarm.analysis.plan.names import UNKNOWN
+from simswarm.docker.compose.stacks import add_stack_prefix
+
+_SECTIONS = ("volumes", "networks", "secrets", "configs")
+_VERSION_WITH_NAMES = "3.9"
+"""A Compose file version in which every kind of object can have a `name`."""
+
+
+class ObjectName(NamedTuple):
+    """The key or the full name of an object, with the section of the stack that declares it."""
+
+    section: str
+    name: str
+
+
+class NamedVersions(NamedTuple):
+    """Two versions of a stack in which equal names refer to the same object."""
+
+    old: AuditInput
+    new: AuditInput
+    assumed_stack_name: str | None
+    """The stack's name, if the versions share an object only when deployed under that name."""
+
+
+def name_own_objects(old: AuditInput, new: AuditInput) -> NamedVersions:
+    """Give a full name to each object that could be confused with another, or be another."""
+    declared = [*_list_objects(old), *_list_objects(new)]
+    full_names = {ObjectName(key.section, name) for key, name in declared if name}
+    own = [key for key, name in declared if not name]
+
+    def is_spelled_out(key: ObjectName, stack: str) -> bool:
+        return ObjectName(key.section, add_stack_prefix(stack, key.name)) in full_names
+
+    # A stack is usually named after its file or its directory.
+    likely = (new.name, Path(new.locate_key(None).file).absolute().parent.name)
+    stack = next((name for name in likely if any(is_spelled_out(key, name) for key in own)), None)
+    prefix = stack or UNKNOWN
+    names = {
+        key: add_stack_prefix(prefix, key.name)
+        for key in own
+        if key in full_names or is_spelled_out(key, prefix)
+    }
+    return NamedVersions(_write_names(old, names), _write_names(new, names), stack)
+
+
+def _list_objects(audit_input: AuditInput) -> Iterator[tuple[ObjectName, str]]:
+    """Yield the key of each declared object with its full name, which is empty if it has none."""
+    for stack in audit_input.scenario.stack:
+        for section in _SECTIONS:
+            for key, item in getattr(stack.config, section):
+                yield ObjectName(section, key), item.name
+
+
+def _write_names(audit_input: AuditInput, names: dict[ObjectName, str]) -> AuditInput:
+    unnamed = [key for key, name in _list_objects(audit_input) if key in names and not name]
+    if not unnamed:
+        return audit_input
+    stacks = deepcopy(dict(audit_input.stacks))
+    for _, file in list_stack_files(stacks):
+        if "version" in file:
+            file["version"] = _VERSION_WITH_NAMES
+        for key in unnamed:
+            objects = file.get(key.section) or {}
+            if key.name in objects:
+                objects[key.name] = {**(objects[key.name] or {}), "name": names[key]}
+    return replace(audit_input, stacks=stacks)

@@ -1,0 +1,83 @@
+"""Finds the stack files in a directory.
+
+Invariant: no file that may be a stack is skipped silently, because the audit would then pass
+without it. It is audited, or is reported as an error, or gets a warning.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from simswarm.analysis.audit.inputs.override_header import is_override_file
+from simswarm.docker.compose.client import NEWEST_CLIENT, client
+from simswarm.docker.compose.yaml import StackDocument
+from simswarm.files.problems import ScenarioErrors
+from simswarm.files.userfiles import protecting_inputs, real_path
+from simswarm.scenario.text.confinement import build_file_allowlist
+from simswarm.scenario.text.files import read_text
+from simswarm.swarm.base.errors import ScenarioError
+
+_SERVICES_KEY = re.compile(r"""(^|[{,]\s*)["']?services["']?\s*:""", re.MULTILINE)
+"""Matches the top-level key `services` in a file that can't be parsed."""
+
+
+def find_stack_files(
+    directory: Path, warn: Callable[[str], None], *, allow_outside_files: bool
+) -> list[Path]:
+    """Return the YAML files with a top-level `services`, except the overrides of an audit.
+
+    Subdirectories are not searched.
+
+    Raises:
+        ScenarioError: A YAML file is unreadable or outside the project, or there is no stack file.
+    """
+    candidates = [
+        path
+        for path in directory.iterdir()
+        if path.suffix.lower() in (".yml", ".yaml") and not path.is_dir()
+    ]
+    if not allow_outside_files:
+        build_file_allowlist((), candidates)  # refuses links out of the project
+    found: dict[Path, Path] = {}
+    # A file that is only inspected is no input, so `--fix` may replace an override here.
+    with protecting_inputs():
+        for path in sorted(candidates, key=lambda path: (path.is_symlink(), path)):
+            if _is_stack_file(path, warn):
+                found.setdefault(real_path(path), path)
+    if not found:
+        raise ScenarioError(
+            f"{directory} contains no stack file (YAML with a top-level 'services'); "
+            f"for stacks in its subdirectories, pass {directory / '*'}/"
+        )
+    return sorted(found.values())
+
+
+def parse_stack_file(path: Path) -> Mapping[str, Any] | None:
+    """Return the top-level keys of a YAML file, or None if it is not valid YAML.
+
+    Raises:
+        ScenarioError: The file can't be read.
+    """
+    text, file = read_text(path)
+    try:
+        data = StackDocument(text, file, client(NEWEST_CLIENT)).data
+    except ScenarioErrors:
+        return None
+    return data if isinstance(data, Mapping) else {}
+
+
+def _is_stack_file(path: Path, warn: Callable[[str], None]) -> bool:
+    if is_override_file(path):
+        return False
+    data = parse_stack_file(path)
+    if data is None:  # Loading it reports the error. Templates and the like don't match.
+        return _SERVICES_KEY.search(read_text(path)[0]) is not None
+    if "services" not in data or "simswarm" in data:
+        return False
+    if isinstance(data["services"], list):  # as in .gitlab-ci.yml
+        warn(f"warning: skipped {path}: its 'services' is a list, so it is not a stack file")
+        return False
+    return True

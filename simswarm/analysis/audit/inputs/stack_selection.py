@@ -1,0 +1,148 @@
+"""Turns the arguments of an audit into stacks, and matches their older versions to them."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TypeAlias
+
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.paths import StackPaths
+from simswarm.analysis.audit.inputs.stack_directory import find_stack_files
+from simswarm.analysis.audit.inputs.stack_names import (
+    StackArgument,
+    adopt_names_from_networks,
+    choose_stack_names,
+)
+from simswarm.files.userfiles import real_path
+from simswarm.scenario.loading.stack_files import FOLDER
+from simswarm.scenario.loading.stacks import NamespacedFiles
+from simswarm.scenario.secrets_configs import Namespace
+from simswarm.scenario.text.confinement import build_file_allowlist
+from simswarm.swarm.base.errors import ScenarioError
+
+Warn = Callable[[str], None]
+Files: TypeAlias = str | Path | Sequence[str | Path]
+Stacks: TypeAlias = Files | Mapping[str, Files]
+"""The stacks in a Python call: a file or directory, files to merge, or the files by stack name."""
+
+
+def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
+    """Convert the stacks in a Python call to arguments."""
+    arguments = []
+    for name, files in stacks.items() if isinstance(stacks, Mapping) else [("", stacks)]:
+        paths = (Path(files),) if isinstance(files, str | Path) else tuple(map(Path, files))
+        if not paths:
+            raise ScenarioError("expected a stack file, but the list of files is empty")
+        arguments.append(StackArgument(paths, name))
+    return arguments
+
+
+def select_stacks(
+    arguments: Sequence[StackArgument], options: InputOptions, warn: Warn
+) -> StackPaths:
+    """Return the stacks that arguments stand for. A single stack needs no name, and gets none.
+
+    Raises:
+        ScenarioError: A file or a name is invalid, or a directory contains no stack.
+    """
+    stacks = _expand_directories(arguments, options, warn)
+    if len(stacks) == 1:
+        return stacks[0].paths
+    names = adopt_names_from_networks(stacks, choose_stack_names(stacks))
+    # Stacks share a relative bind mount exactly if it is the same directory in the checkout.
+    directories = [Path(os.path.abspath(stack.paths[0])).parent for stack in stacks]
+    root = os.path.commonpath(directories)
+    selected = {}
+    for name, stack, directory in zip(names, stacks, directories, strict=True):
+        simulated = posixpath.join(FOLDER, *directory.relative_to(root).parts)
+        selected[name] = NamespacedFiles(stack.paths, Namespace(name=name, directory=simulated))
+    return selected
+
+
+def select_old_stacks(
+    arguments: Sequence[StackArgument], current: StackPaths, options: InputOptions, warn: Warn
+) -> StackPaths:
+    """Return the older versions of the `current` stacks, with the names and directories of those.
+
+    Stacks are matched by name. The remaining ones are matched in order, if their numbers agree.
+
+    Raises:
+        ScenarioError: A file or a name is invalid, or no old stack matches a current one.
+    """
+    stacks = _expand_directories(arguments, options, warn)
+    if not isinstance(current, Mapping) and len(stacks) == 1:
+        return stacks[0].paths
+    old = dict(zip(choose_stack_names(stacks), stacks, strict=True))
+    if not isinstance(current, Mapping):
+        (name,) = choose_stack_names([StackArgument(tuple(current))])
+        _require_match(old.keys() & {name}, old, [name])
+        return old[name].paths
+    matched = _match_by_name(old, current)
+    spare = [name for name in old if name not in matched.values()]
+    added = [name for name in current if name not in matched]
+    if len(spare) == len(added) and not any(old[name].name for name in spare):
+        for name, old_name in zip(added, spare, strict=True):
+            matched[name] = old_name
+            warn(f"note: comparing the stack {name} with {old[old_name].paths[0]}")
+    else:
+        _require_match(matched, old, list(current))
+        for name in spare:
+            warn(f"warning: ignored {old[name].paths[0]}: no current stack is named {name}")
+        for name in added:
+            warn(f"warning: the stack {name} has no older version, so all its findings are new")
+    return {
+        name: replace(files, paths=old[matched[name]].paths)
+        for name, files in current.items()
+        if name in matched
+    }
+
+
+def _match_by_name(
+    old: Mapping[str, StackArgument], current: Mapping[str, NamespacedFiles]
+) -> dict[str, str]:
+    """Map the names of current stacks to the names of their older versions."""
+    matched = {name: name for name in current if name in old}
+    # A current stack may be named by the user or after a network, and its old file may not be.
+    file_names = choose_stack_names([StackArgument(files.paths) for files in current.values()])
+    for name, file_name in zip(current, file_names, strict=True):
+        if file_name in old and not old[file_name].name and file_name not in matched.values():
+            matched.setdefault(name, file_name)
+    return matched
+
+
+def _require_match(
+    matched: Collection[str], old: Collection[str], current: Collection[str]
+) -> None:
+    if not matched:
+        raise ScenarioError(
+            f"none of the older stacks ({', '.join(old)}) has the name of a current one "
+            f"({', '.join(current)}); name each, as in: --against {next(iter(current))}=FILE"
+        )
+
+
+def _expand_directories(
+    arguments: Sequence[StackArgument], options: InputOptions, warn: Warn
+) -> list[StackArgument]:
+    """Replace each directory by its stacks, and drop the stacks that are listed twice."""
+    stacks = []
+    for argument in arguments:
+        first = argument.paths[0]
+        if argument.paths[1:] or not os.path.isdir(first):
+            stacks.append(argument)
+            continue
+        files = find_stack_files(first, warn, allow_outside_files=options.allow_outside_files)
+        if argument.name and files[1:]:
+            raise ScenarioError(f"{first} contains several stacks, so it can't be given one name")
+        stacks += [StackArgument((file,), argument.name) for file in files]
+    if not stacks:
+        raise ScenarioError("expected at least one stack file")
+    if not options.allow_outside_files:  # refuse links out of the project before anything is read
+        build_file_allowlist((), [path for stack in stacks for path in stack.paths])
+    unique: dict[object, StackArgument] = {}
+    for stack in stacks:
+        unique.setdefault((stack.name, *map(real_path, stack.paths)), stack)
+    return list(unique.values())

@@ -1,0 +1,37 @@
+"""Converts an audit report into CI test results."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from simswarm.analysis.audit.report import Report
+from simswarm.analysis.audit.summary import Threshold
+from simswarm.report.pipeline import Outcome, Status
+from simswarm.swarm.base.words import plural
+
+
+def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]:
+    """Yield the audit's results as CI test results.
+
+    There is a result for each finding, each unchecked item and each service without findings.
+    """
+    for entry in report.entries:
+        finding = entry.finding
+        name = " of ".join(filter(None, finding.key))
+        message = f"{finding.message}: {finding.cause}"
+        proposal = entry.fix.description if entry.fix else entry.advice
+        if entry.accepted:
+            yield Outcome(name, "skipped", f"accepted: {entry.accepted}", finding.place)
+        elif not (entry.is_actionable or threshold.is_strict):
+            yield Outcome(name, "skipped", f"limitation: {message}; {proposal}", finding.place)
+        else:
+            status: Status = "failed" if threshold.is_exceeded_by(entry) else "warning"
+            message = f"{finding.severity}: {message}" + (f"\nfix: {proposal}" if proposal else "")
+            yield Outcome(name, status, message, finding.place)
+    for number, reason in enumerate(report.unchecked, 1):
+        yield Outcome(f"not checked {number}", "undecided", reason)
+    if report.is_interrupted:
+        yield Outcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")
+    elif not report.unchecked:
+        faulty = {entry.finding.service for entry in report.entries}
+        yield from (Outcome(name, "passed") for name in report.effects if name not in faulty)

@@ -1,0 +1,95 @@
+"""Formats the fixes of an audit as an override file, with the commands and edits that it needs."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+
+from simswarm.analysis.audit.fixes.changes import Changes
+from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND, Pin
+from simswarm.analysis.audit.inputs.origin import StackOrigin, parse_minor_version
+from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
+from simswarm.analysis.audit.report import Report
+from simswarm.runner.results.result import Json
+from simswarm.scenario.loading.write import format_flow_style, format_scalar
+
+Nodes = Mapping[str, str]
+"""The host name of the real node that currently runs each service."""
+
+
+def format_manual_edits(changes: Changes, origins: Iterable[StackOrigin]) -> Iterator[str]:
+    """Yield the edits that the user must make manually in the given stacks, as a diff."""
+    edited = [(origin, edits) for origin in origins if (edits := origin.select(changes.by_hand))]
+    if not edited:
+        return
+    yield "Make these edits manually; the override file cannot include them:"
+    for origin, edits in edited:
+        if origin.name:
+            yield f"  --- {origin.files[0]}"
+        if parse_minor_version(origin.version) < parse_minor_version(changes.version):
+            yield f"  -version: {format_flow_style(origin.version)}"
+            yield f"  +version: {format_flow_style(changes.version)}    # in all files"
+        yield "   services:"
+        for service, keys in edits.items():
+            yield f"     {format_scalar(service)}:"
+            yield from (f"  +    {key}: {format_flow_style(value)}" for key, value in keys.items())
+    if any(YOUR_COMMAND in format_flow_style(edits) for _, edits in edited):
+        yield (
+            f"  {YOUR_COMMAND} must succeed only if the server responds, e.g. curl -f "
+            "http://localhost/"
+        )
+
+
+def format_label_commands(
+    pins: Iterable[Pin], nodes: Nodes, *, has_full_names: bool = False
+) -> Iterator[str]:
+    """Yield the shell commands that label the nodes before the override is deployed.
+
+    With `has_full_names`, the names of the services already begin with those of their stacks.
+    """
+    prefix = "" if has_full_names else "STACK_"
+    for pin in pins:
+        known = {nodes.get(service) for service in pin.services}
+        node = known.pop() if len(known) == 1 else None
+        if node is None:
+            names = " ".join(prefix + service for service in pin.services)
+            yield f"docker service ps --filter desired-state=running {names}    # shows NODE"
+        if node is None and pin.services[1:]:
+            yield "# If they run on different nodes, merge their copies of the data first."
+        yield "# The next command must show no other node."
+        yield f"docker node ls --filter node.label={pin.label}"
+        yield f"docker node update --label-add {pin.label}=true {shlex.quote(node or 'NODE')}"
+
+
+def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes: Nodes) -> str:
+    """Return the text of one stack's override file; `deploy` is the command that deploys it."""
+    changes = report.changes
+    pins = [pin for pin in changes.pins if origin.keys.keys() & {*pin.services, *pin.readers}]
+    remarks = [f"{OVERRIDE_HEADER} {origin.name or report.name}."]
+    if pins:
+        remarks += ["First label the node that has the data; elsewhere, a service starts empty."]
+        remarks += ["A second deployment of this stack needs labels of its own: rename them."]
+    commands = format_label_commands(pins, nodes, has_full_names=bool(origin.name))
+    remarks += [f"  {line}" for line in (*commands, deploy)]
+    remarks += format_manual_edits(changes, [origin])
+    lines = [f"# {' '.join(line.splitlines())}" for line in remarks]
+    if origin.version is not None:
+        lines.append(f'version: "{origin.version}"')
+    services = origin.select(changes.override)
+    return "\n".join((*lines, *format_yaml_block({"services": services}))) + "\n"
+
+
+def format_yaml_block(data: Json, indent: str = "") -> Iterator[str]:
+    """Yield the lines of nested mappings in YAML's block style."""
+    for key, value in data.items():
+        # in YAML 1.1, which older clients read, a service `no` would be false
+        name = (
+            f'"{key}"'
+            if key.lower() in ("y", "n", "yes", "no", "on", "off")
+            else format_scalar(key)
+        )
+        if isinstance(value, Mapping) and value:
+            yield f"{indent}{name}:"
+            yield from format_yaml_block(dict(value), indent + "  ")
+        else:
+            yield f"{indent}{name}: {format_flow_style(value)}"

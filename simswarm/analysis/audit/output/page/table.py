@@ -1,0 +1,65 @@
+"""Renders the table of downtimes, in which each cell links to the finding that explains it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS, format_seconds
+from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report, get_report_column
+from simswarm.report.viewer.page import escape_html
+
+"""The statuses whose label differs from their name."""
+
+
+def get_status(entry: Entry) -> str:
+    """Return the CSS class of a finding: `accepted`, `limitation`, or else its severity."""
+    if entry.accepted:
+        return "accepted"
+    return entry.finding.severity if entry.is_actionable else "limitation"
+
+
+def get_anchor(entry: Entry) -> str:
+    """Return the id of a finding's element."""
+    return entry.file_name.removesuffix(".yaml")
+
+
+def render_table(report: Report) -> str:
+    """Return the table's section, or an empty string if no experiment has a result."""
+    if not any(report.effects.values()):
+        return ""
+    head = "".join(f'<th scope="col">{column}</th>' for column in ("service", *COLUMNS))
+    rows = []
+    for service, cells in report.effects.items():
+        entries = [entry for entry in report.entries if entry.finding.service == service]
+        row = "".join(_render_cell(cells.get(column), column, entries) for column in COLUMNS)
+        rows.append(f'<tr><th scope="row">{escape_html(service)}</th>{row}</tr>')
+    return (
+        '<section id="downtime"><h2>Longest downtime</h2>'
+        f"<table><thead><tr>{head}</tr></thead><tbody>{''.join(rows)}</tbody></table></section>"
+    )
+
+
+def _render_cell(cell: Cell | None, column: str, entries: Sequence[Entry]) -> str:
+    if cell is None:
+        return '<td><span class="muted">not checked</span></td>'
+    downtime = format_seconds(cell.seconds) if cell.seconds else "none"
+    entry = next((entry for entry in entries if _explains(entry, cell, column)), None)
+    if entry is None:
+        style = "" if cell.seconds or cell.has_lost_data else ' class="pass"'
+        loss = "<small>data loss</small>" if cell.has_lost_data else ""
+        return f"<td{style}><span>{downtime}{loss}</span></td>"
+    status = get_status(entry)
+    return (
+        f'<td class="{status}"><a href="#{escape_html(get_anchor(entry))}">{downtime}'
+        f"<small>{SEVERITY_NOUNS.get(status, status)}</small></a></td>"
+    )
+
+
+def _explains(entry: Entry, cell: Cell, column: str) -> bool:
+    """Return True if a finding of the cell's service is about what the cell shows."""
+    finding = entry.finding
+    if finding.check == "data-left-behind" and cell.has_lost_data:
+        return True
+    if finding.check == "patching":  # Its worst experiment may be a failure after the maintenance.
+        return column == "maintenance" and cell.seconds > 0
+    return get_report_column(finding.experiment) == column

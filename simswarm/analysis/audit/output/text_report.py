@@ -1,0 +1,325 @@
+"""Formats an audit report as text: the table of downtimes, the findings, and the verdict.
+
+The default report has one block per cause and one line per limitation. The verbose report has a
+block for every finding, and lists all assumptions.
+"""
+
+from __future__ import annotations
+
+import shlex
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from simswarm.analysis.audit.checks.findings import Finding
+from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NOUNS, format_seconds
+from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
+from simswarm.analysis.audit.fixes.trials import Fix
+from simswarm.analysis.audit.output.override_file import format_manual_edits
+from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report
+from simswarm.analysis.audit.summary import Group, Summary
+from simswarm.files.problems import Place
+from simswarm.scenario.loading.write import format_flow_style
+from simswarm.swarm.base.words import plural
+
+WIDTH = 100
+_INDENT = " " * 8
+DEFAULT_HEADLINES = {
+    "update": "Docker's default update settings",
+    "replicas": "Docker's default of one replica",
+}
+_DEFAULT_EFFECTS = {
+    "broken-release": "a broken release causes an outage until an operator intervenes",
+    "deploy-loses-requests": "every deploy fails requests",
+}
+_MINOR_ADVICE = {
+    "update": "deploys fail requests; if stateless, add a health check and start-first",
+    "replicas": "one replica; if stateless, set replicas: 2",
+}
+
+
+@dataclass(frozen=True)
+class TextReport:
+    """Renders a report as lines of text."""
+
+    report: Report
+    summary: Summary
+    folder: Path | None
+    """The directory of the findings' scenarios, or None if they were not saved."""
+    width: int = WIDTH
+
+    def format_short(self) -> Iterator[str]:
+        """Yield the lines of the default report, without the verdict."""
+        blocks = [group for group in self.summary.problems if not _is_minor(group)]
+        yield from _separate(
+            list(self._format_table()),
+            *(list(self._format_group(group)) for group in blocks),
+            [
+                *self._format_one_line_groups(),
+                *self._format_unchecked(),
+                *self._format_list("assumed", self.report.input_assumptions),
+            ],
+        )
+
+    def format_verbose(self) -> Iterator[str]:
+        """Yield the lines of the report with every finding and assumption, without the verdict."""
+        report = self.report
+        findings = [list(self._format_entry(entry)) for entry in report.entries]
+        yield from _separate(
+            list(self._format_table()),
+            *findings,
+            list(format_manual_edits(report.changes, report.origins)),
+            list(self._format_unchecked()),
+            [
+                *self._format_list("routes", self._list_routes()),
+                *self._format_list("assumed", report.assumptions),
+            ],
+        )
+
+    def format_verdict(self) -> Iterator[str]:
+        """Yield the verdict, followed by the assumptions on which it depends most."""
+        report, verdict = self.report, self.summary.verdict.upper()
+        total = f"{report.name}: {self.summary.counts()} · {plural(report.runs, 'run')}"
+        if report.is_interrupted:
+            verdict, total = "INCOMPLETE", f"{total} · interrupted, and no fix was tested"
+        yield from self._wrap(f"{verdict:<7} ", total)
+        for caveat in report.caveats:
+            yield from self._wrap(_INDENT, caveat)
+
+    # ── findings ─────────────────────────────────────────────────────────────────────────────
+
+    def _format_group(self, group: Group) -> Iterator[str]:
+        if group.default is not None:
+            yield from self._format_default(group, DEFAULT_HEADLINES[group.default])
+            return
+        label, checks = group.severity.upper(), f" [{', '.join(group.checks)}]"
+        for message, place in _merge_messages(group).items():
+            yield from self._format_headline(label, message + checks, place)
+            label = checks = ""
+        yield from self._format_field("cause", group.entries[0].finding.cause)
+        yield from self._format_assumptions(group.entries)
+        yield from self._format_fields("fix", _describe_fixes(group))
+        yield from self._format_tradeoffs(group.entries)
+
+    def _format_default(self, group: Group, headline: str) -> Iterator[str]:
+        """Yield one block for the findings that follow from a default, without their figures."""
+        yield from self._format_headline(
+            group.severity.upper(), headline, group.entries[0].finding.place
+        )
+        for check in group.checks:
+            services = _join_services(e for e in group.entries if e.finding.check == check)
+            effect = _DEFAULT_EFFECTS.get(check, "down until Swarm has replaced the task")
+            yield from self._wrap(_INDENT, f"{services}: {effect} [{check}]")
+        # Advice about a blip would bury the fixes; the verbose report has it.
+        advised = [e for e in group.entries if e.fix is None and e.finding.severity != "blip"]
+        advice = _describe_fixes(Group(tuple(advised)), names_services=True)
+        yield from self._format_fields("fix", [*_describe_changed_keys(group), *advice])
+        yield from self._format_tradeoffs(group.entries)
+
+    def _format_entry(self, entry: Entry) -> Iterator[str]:
+        finding, fix = entry.finding, entry.fix
+        message = f"{finding.message} [{finding.check}]"
+        yield from self._format_headline(finding.severity.upper(), message, finding.place)
+        yield from self._format_field(
+            "cause", finding.cause + ("" if entry.is_new else " (not new)")
+        )
+        yield from self._format_assumptions([entry])
+        if fix is None:
+            yield from self._format_field("fix" if entry.is_actionable else "limit", entry.advice)
+        else:
+            yield from self._format_field("fix", fix.description)
+            yield from self._format_field("tested", _describe_test_result(fix))
+        yield from self._format_tradeoffs([entry])
+        yield from self._format_field("accepted", entry.accepted)
+        if self.folder is not None:
+            scenario = shlex.quote(str(self.folder / entry.file_name))
+            yield f"{_INDENT}see       simswarm view {scenario}"
+
+    def _format_one_line_groups(self) -> Iterator[str]:
+        def describe(group: Group, text: str) -> str:
+            services = ", ".join(group.services) or "the swarm"
+            return f"{services}: {text} [{', '.join(group.checks)}]"
+
+        summary = self.summary
+        for group in filter(_is_minor, summary.problems):
+            assert group.default is not None
+            yield from self._wrap("BLIP    ", describe(group, _MINOR_ADVICE[group.default]))
+        for group in summary.limitations:
+            yield from self._wrap("limit   ", describe(group, group.entries[0].advice))
+        for group in summary.not_new:
+            yield from self._wrap("not new ", describe(group, SEVERITY_NOUNS[group.severity]))
+        for group in summary.accepted:
+            yield from self._wrap("accepted ", describe(group, group.entries[0].accepted))
+
+    def _format_assumptions(self, entries: Iterable[Entry]) -> list[str]:
+        assumptions = (text for entry in entries for text in entry.finding.assumptions)
+        return self._format_field("assumed", _join_unique(assumptions))
+
+    def _format_tradeoffs(self, entries: Iterable[Entry]) -> list[str]:
+        costs = (cost for entry in entries if entry.fix for cost in entry.fix.tradeoff)
+        return self._format_field("trade-off", _join_unique(costs))
+
+    # ── other parts ──────────────────────────────────────────────────────────────────────────
+
+    def _format_table(self) -> Iterator[str]:
+        effects = self.report.effects
+        if not any(effects.values()):
+            return
+        rows: list[tuple[str, ...]] = [("downtime", *COLUMNS)]
+        for name, cells in effects.items():
+            rows.append((name, *(_format_cell(cells.get(column)) for column in COLUMNS)))
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        for row in rows:
+            yield "   ".join(map(str.ljust, row, widths)).rstrip()
+
+    def _format_unchecked(self) -> Iterator[str]:
+        for reason in self.report.unchecked:
+            yield from self._wrap("not checked  ", reason)
+
+    def _list_routes(self) -> Iterator[str]:
+        """Yield each request route, omitting routes that are a prefix of another."""
+        paths = {
+            profile.route.path: profile.is_tool
+            for profile in self.report.profiles.values()
+            if profile.route is not None
+        }
+        for path, is_tool in sorted(paths.items(), key=lambda item: item[1]):
+            if not any(other[: len(path)] == path and other != path for other in paths):
+                yield " -> ".join(("operators" if is_tool else "clients", *path))
+
+    # ── layout ───────────────────────────────────────────────────────────────────────────────
+
+    def _format_headline(self, label: str, message: str, place: Place) -> list[str]:
+        """Wrap a finding's message, with its file and line right-aligned on the last line."""
+        location = f"{place.file}:{place.line}"
+        *lines, last = self._wrap(f"{label:<8}", message)
+        if len(f"{last}  {location}") > self.width:
+            return [*lines, last, location.rjust(self.width)]
+        return [*lines, last + location.rjust(self.width - len(last))]
+
+    def _format_field(self, label: str, text: str) -> list[str]:
+        return self._wrap(f"{_INDENT}{label:<10}", text)
+
+    def _format_fields(self, label: str, texts: Iterable[str]) -> Iterator[str]:
+        for number, text in enumerate(texts):
+            yield from self._format_field(label if number == 0 else "", text)
+
+    def _format_list(self, label: str, texts: Iterable[str]) -> Iterator[str]:
+        for number, text in enumerate(texts):
+            yield from self._wrap(f"{label:<8}" if number == 0 else _INDENT, text)
+
+    def _wrap(self, prefix: str, text: str) -> list[str]:
+        return textwrap.wrap(
+            text,
+            self.width,
+            initial_indent=prefix,
+            subsequent_indent=" " * len(prefix),
+            break_long_words=False,
+            break_on_hyphens=False,
+        )
+
+
+def _separate(*blocks: Sequence[str]) -> Iterator[str]:
+    """Yield the lines of the blocks, with an empty line after each block that has any."""
+    for block in filter(None, blocks):
+        yield from (*block, "")
+
+
+def _is_minor(group: Group) -> bool:
+    """Return True for blips that follow from a default and have no tested fix."""
+    has_fix = any(entry.fix is not None for entry in group.entries)
+    return group.default is not None and group.severity == "blip" and not has_fix
+
+
+def _merge_messages(group: Group) -> dict[str, Place]:
+    """Return the messages of a group with their places, one for each service at most.
+
+    Messages that differ only in `of SERVICE` become one message, with the place of the first.
+    """
+    worst: dict[str | None, Finding] = {}
+    for entry in group.entries:
+        worst.setdefault(entry.finding.service, entry.finding)
+    alike: dict[tuple[str, str], list[Finding]] = {}
+    for finding in worst.values():
+        before, _, after = finding.message.partition(f" of {finding.service} ")
+        alike.setdefault((before, after), []).append(finding)
+    messages = {}
+    for (before, after), findings in alike.items():
+        services = ", ".join(finding.service or "" for finding in findings)
+        messages[f"{before} of {services} {after}" if after else before] = findings[0].place
+    return messages
+
+
+def _format_cell(cell: Cell | None) -> str:
+    if cell is None:
+        return "?"
+    downtime = format_seconds(cell.seconds) if cell.seconds else "-"
+    return f"{downtime}, data loss" if cell.has_lost_data else downtime
+
+
+def _join_unique(texts: Iterable[str]) -> str:
+    return "; ".join(dict.fromkeys(texts))
+
+
+def _join_services(entries: Iterable[Entry]) -> str:
+    return ", ".join(dict.fromkeys(entry.finding.service or "" for entry in entries))
+
+
+def _describe_fixes(group: Group, *, names_services: bool = False) -> Iterator[str]:
+    """Yield each distinct fix or advice of a group, with its services if there are several."""
+    by_text: dict[str, list[Entry]] = {}
+    for entry in group.entries:
+        text = entry.advice
+        if entry.fix is not None:
+            result = "tested" if entry.fix.holds else "tested: shortens the downtime"
+            text = f"{entry.fix.description} ({result})"
+        if text:
+            by_text.setdefault(text, []).append(entry)
+    for text, entries in by_text.items():
+        yield f"{_join_services(entries)}: {text}" if names_services or len(by_text) > 1 else text
+
+
+def _describe_changed_keys(group: Group) -> Iterator[str]:
+    """Yield the keys that a group's fixes set, with one line for all services that share them."""
+    services_by_key: dict[tuple[str, str, str], dict[str, None]] = {}
+    for entry in group.entries:
+        changes = entry.fix.changes.complete if entry.fix else {}
+        for service, keys in changes.items():
+            for parent, key, value in _flatten(keys):
+                services_by_key.setdefault((parent, key, value), {})[service] = None
+    lines: dict[tuple[str, str], list[str]] = {}
+    most_common_first = sorted(services_by_key.items(), key=lambda item: -len(item[1]))
+    for (parent, key, value), services in most_common_first:
+        names = ", ".join(name for name in group.services if name in services)
+        lines.setdefault((names, parent), []).append(f"{key}: {value}")
+    for (names, parent), settings in lines.items():
+        line = f"{parent}: {{{', '.join(settings)}}}"
+        if len(group.services) > 1:
+            line = f"{'all' if names == ', '.join(group.services) else names}: {line}"
+        yield line if YOUR_COMMAND in line else f"{line} (tested)"
+
+
+def _flatten(keys: Mapping[str, Any], parent: str = "") -> Iterator[tuple[str, str, str]]:
+    """Yield the parent key, key and formatted value of each setting in nested mappings."""
+    for key, value in keys.items():
+        if isinstance(value, Mapping):
+            yield from _flatten(value, key)
+        else:
+            yield parent, key, format_flow_style(value)
+
+
+def _describe_test_result(fix: Fix) -> str:
+    result = (
+        "the fix resolves the finding" if fix.left is None else f"improved, but {fix.left.message}"
+    )
+    if fix.left_by_override is None or fix.left_by_override == fix.left:
+        return result
+    seconds = fix.left_by_override.seconds
+    left = (
+        "the finding remains"
+        if seconds == INDEFINITE
+        else f"the impact lasts {format_seconds(seconds)}"
+    )
+    return f"{result}; without the manual edits below, {left}"

@@ -1,0 +1,149 @@
+"""Collects the observations and findings for one version of a stack, and what remains unchecked."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from simswarm.analysis.audit.checks.findings import Finding, Key, build_findings
+from simswarm.analysis.audit.checks.limitations import explain_limitation
+from simswarm.analysis.audit.experiments.kinds import (
+    Experiment,
+    Patch,
+    Release,
+    describe_experiment,
+)
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.planning import MAX_TESTED_ATTEMPTS
+from simswarm.analysis.audit.experiments.setup import Setup, build_setup
+from simswarm.analysis.audit.experiments.weakness import INDEFINITE, compute_downtime
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.services.exclusions import (
+    build_downsizing_overrides,
+    find_excluded_services,
+    find_likely_one_shots,
+    find_oversized_services,
+)
+from simswarm.scenario.loading.write import format_flow_style
+
+
+@dataclass
+class StackResults:
+    """The observations and findings collected so far for one version of a stack."""
+
+    setup: Setup
+    observations: dict[Experiment, Observation] = field(default_factory=dict)
+    never_running: list[Finding] = field(default_factory=list)
+    """The findings about services that were excluded from the experiments because they never start.
+    """
+    unchecked: list[str] = field(default_factory=list)
+    findings: dict[Key, Finding] = field(default_factory=dict)
+    """All findings, the worst first."""
+    undecided: list[str] = field(default_factory=list)
+    """The serious findings that may exist only because of a placeholder, as "not checked" lines."""
+    skipped: dict[str, str] = field(default_factory=dict)
+    """The services that were left out of the experiments, each with its line in `unchecked`."""
+
+    def add(self, observations: Mapping[Experiment, Observation]) -> None:
+        """Add observations, and recompute the findings."""
+        self.observations |= observations
+        combined = [*self.never_running, *build_findings(self.setup, self.observations)]
+        combined.sort(key=lambda finding: finding.order)
+        self.findings, self.undecided = {}, []
+        missing = self.setup.audit_input.missing
+        for finding in combined:
+            if finding.service in missing.unchecked_services:
+                continue
+            variable = missing.find_deciding_variable(finding.check, finding.service)
+            if variable is None or explain_limitation(self.setup, finding) is not None:
+                self.findings[finding.key] = finding
+            elif finding.severity != "blip":
+                self.undecided.append(
+                    f"{finding.check} for {finding.service}, since it depends on {variable}; "
+                    f"{missing.hint}"
+                )
+
+    def describe_unchecked(self) -> tuple[str, ...]:
+        """Return a line for each service, finding or experiment without a clear result."""
+        return (
+            *self.unchecked,
+            *self.undecided,
+            *_describe_incomplete_experiments(self),
+            *_describe_suspicious_results(self),
+        )
+
+
+def prepare_results(audit_input: AuditInput) -> StackResults:
+    """Choose the services to audit, and list the skipped ones as "not checked".
+
+    Services that the user has declared as not long-running are excluded without such an entry.
+    """
+    audit_input = audit_input.without_services(find_excluded_services(audit_input))
+    skipped = {
+        name: f"{reason}; list it under x-simswarm.audit.one_shot, or write [] there to audit it"
+        for name, reason in find_likely_one_shots(audit_input).items()
+    }
+    oversized, reduced = (
+        find_oversized_services(audit_input),
+        build_downsizing_overrides(audit_input),
+    )
+    if reduced:
+        audit_input = audit_input.with_override(reduced, {}, audit_input.version)
+    skipped |= find_oversized_services(audit_input)
+    missing = audit_input.missing
+    unchecked = list(missing.describe_unchecked({s.name for s in audit_input.scenario.services}))
+    lines = {
+        name: f"{name}, since it {reason}"
+        for name, reason in skipped.items()
+        if name not in missing.unchecked_services
+    }
+    unchecked += lines.values()
+    unchecked += [
+        f"{name} as written, since it {oversized[name]}. "
+        f"Its results are for {format_flow_style(keys)}"
+        for name, keys in reduced.items()
+        if name not in skipped
+    ]
+    setup = build_setup(audit_input.without_services(skipped))
+    return StackResults(setup, unchecked=unchecked, skipped=lines)
+
+
+def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:
+    """Describe the experiments without a result; those with the same reason share a line."""
+    by_reason: dict[str, list[str]] = {}
+    retry = ""
+    for experiment, observation in results.observations.items():
+        if observation.incomplete_reason:
+            by_reason.setdefault(observation.incomplete_reason, []).append(
+                describe_experiment(experiment)
+            )
+        elif isinstance(experiment, Patch) and experiment.restarted:
+            retry = f"; the other services' results are for {describe_experiment(experiment)}"
+    for incomplete_reason, names in by_reason.items():
+        note = retry if describe_experiment(Patch()) in names else ""
+        yield f"{', '.join(dict.fromkeys(names))}: {incomplete_reason}{note}"
+
+
+def _describe_suspicious_results(results: StackResults) -> Iterator[str]:
+    """Describe suspicious results that no check could confirm as a weakness."""
+    for name, profile in results.setup.profiles.items():
+        attempts = profile.restart.max_attempts
+        if attempts > MAX_TESTED_ATTEMPTS and not profile.restart.window:
+            yield (
+                f"{name} after {attempts} restarts: with no restart window, its task "
+                "is not replaced"
+            )
+        observation = results.observations.get(Release(name, "good"))
+        if (
+            observation is None
+            or observation.incomplete_reason
+            or ("update-stuck", name) in results.findings
+        ):
+            continue
+        effect, release = observation.services[name], f"a good release of {name}"
+        if effect.pending and not results.setup.audit_input.has_known_capacity(profile.spec):
+            yield f"{release}: {effect.pending}; describe your nodes with --on"
+        elif effect.update != "completed":
+            yield f"{release}: the update ends in state {effect.update}"
+        elif compute_downtime(effect) == INDEFINITE:
+            yield f"{release}: the service does not recover"

@@ -1,0 +1,139 @@
+"""Runs the experiments on a stack in rounds, each of which depends on the results so far."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from concurrent.futures import Executor
+from dataclasses import replace
+
+from simswarm.analysis.audit.checks.findings import build_findings
+from simswarm.analysis.audit.checks.memory import list_memory_tests, may_run_out_of_memory
+from simswarm.analysis.audit.checks.probes import list_probes
+from simswarm.analysis.audit.checks.startup import NO_ELIGIBLE_NODE
+from simswarm.analysis.audit.experiments.jobs import JobRunner, Progress
+from simswarm.analysis.audit.experiments.kinds import (
+    Baseline,
+    Deploy,
+    Experiment,
+    MemoryTest,
+    Patch,
+    Release,
+    describe_experiment,
+)
+from simswarm.analysis.audit.experiments.observation import Observation
+from simswarm.analysis.audit.experiments.planning import (
+    START_TIMES,
+    list_crashes_after_patch,
+    list_experiments,
+    list_patch_retries,
+)
+from simswarm.analysis.audit.experiments.scenarios import build_job
+from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.experiments.transition import Transition
+from simswarm.analysis.audit.results import StackResults
+
+_LOSES_REQUESTS = "deploy-loses-requests"
+_MAX_TASKS_TO_VARY = 10
+"""The largest task count for which a release is repeated with other start-up times. Those runs only
+refine a finding, and take minutes for large services.
+"""
+
+
+class ExperimentRunner:
+    """Runs the experiments on any version of a stack, and each distinct job only once."""
+
+    def __init__(self, pool: Executor, progress: Progress | None = None) -> None:
+        self._jobs = JobRunner(pool, progress)
+
+    @property
+    def runs(self) -> int:
+        """The number of runs that have finished."""
+        return len(self._jobs.observations)
+
+    def run_all(
+        self, results: StackResults, phase_name: str, *, vary_start_times: bool = False
+    ) -> StackResults:
+        """Run all experiments on one version of the stack.
+
+        With `vary_start_times`, releases that lose requests are repeated with other start-up times.
+        """
+        self._jobs.phase = phase_name
+        if not self.observe_baseline(results):
+            return results
+        self.run(results, list_experiments(results.setup))
+        more: list[Experiment] = [*list_probes(results.setup)]
+        if may_run_out_of_memory(results.setup):
+            self.run(results, [MemoryTest()])
+            more += list_memory_tests(results.setup, results.observations[MemoryTest()])
+        if not (patched := results.observations[Patch()]).incomplete_reason:
+            more += list_crashes_after_patch(results.setup, patched)
+        else:
+            more += list_patch_retries(results.setup, patched)
+        services_losing_requests = [
+            finding.service
+            for finding in results.findings.values()
+            if finding.check == _LOSES_REQUESTS
+        ]
+        for name, profile in results.setup.profiles.items():
+            can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
+            if vary_start_times and name in services_losing_requests and can_vary:
+                more += [Release(name, "good", time) for time in START_TIMES]
+        self.run(results, more)
+        return results
+
+    def observe_baseline(self, results: StackResults) -> bool:
+        """Observe the stack without faults, excluding services that never start.
+
+        Return False if no baseline could be established, so that no experiment can run.
+        """
+        while results.setup.profiles:
+            self.run(results, [Baseline()])
+            baseline = results.observations.pop(Baseline())
+            failing = {
+                name: NO_ELIGIBLE_NODE
+                for name, profile in results.setup.profiles.items()
+                if profile.is_global_without_nodes
+            }
+            if not baseline.has_begun:
+                services = baseline.services.items()
+                failing |= {name: effect.shortage for name, effect in services if effect.shortage}
+            elif not failing:
+                results.setup = replace(results.setup, baseline=baseline)
+                return True
+            if not failing:
+                results.unchecked.append(f"the whole stack: {baseline.incomplete_reason}")
+                return False
+            results.never_running += build_findings(results.setup, {Baseline(): baseline})
+            hint = (
+                ""
+                if results.setup.audit_input.is_cluster_known
+                else "; describe your nodes with --on"
+            )
+            lines = {
+                name: f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
+            }
+            results.skipped |= lines
+            results.unchecked += lines.values()
+            results.setup = build_setup(results.setup.audit_input.without_services(failing))
+        return False
+
+    def run(self, results: StackResults, experiments: Iterable[Experiment]) -> None:
+        """Run experiments in parallel, and record their observations in the given order.
+
+        Finished observations are kept even after Ctrl-C.
+        """
+        jobs = {experiment: build_job(results.setup, experiment) for experiment in experiments}
+        finished = self._jobs.observations
+        try:
+            self._jobs.run(jobs.values())
+        finally:
+            results.add(
+                {experiment: finished[job] for experiment, job in jobs.items() if job in finished}
+            )
+
+    def run_deploy(self, transition: Transition) -> Observation:
+        """Deploy a stack over its older version, and return the observation."""
+        self._jobs.phase = describe_experiment(Deploy())
+        job = transition.build_job()
+        self._jobs.run([job])
+        return self._jobs.observations[job]

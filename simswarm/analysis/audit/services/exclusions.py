@@ -1,0 +1,105 @@
+"""Finds the services that an audit can't run as written: jobs, and oversized services."""
+
+from __future__ import annotations
+
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.services.lifetime import infer_short_lived_reason, runs_server_command
+from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.analysis.audit.services.storage import Storage
+from simswarm.runner.results.result import Json
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.model.specs import Replicated, ServiceSpec, get_desired_task_count
+from simswarm.worlds.sim.machine.health import predict_first_health_result
+
+MAX_REPLICAS = 100
+MAX_FIRST_PROBE = 10 * MINUTE
+"""The longest wait for a first health check that is audited. Every experiment incurs this wait."""
+
+
+def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
+    """Return the services that are declared as not long-running, each with the reason."""
+    scenario, reasons = audit_input.scenario, {}
+    for service in Services(scenario):
+        exit = scenario.behaviour(service.spec).exit
+        if service.is_job:
+            reasons[service.name] = "a job"
+        elif service.spec.mode == Replicated(0):
+            reasons[service.name] = "0 replicas"
+        elif audit_input.is_declared_one_shot(service.name):
+            reasons[service.name] = "audit.one_shot"
+        elif exit is not None and exit.after != "never" and exit.code == 0:
+            reasons[service.name] = "its image exits"
+    return reasons
+
+
+def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
+    """Return the services without data that appear to be one-off or periodic jobs, with reasons."""
+    services, reasons = Services(audit_input.scenario), {}
+    for name, profile in build_profiles(audit_input).items():
+        if audit_input.is_declared_one_shot(name) is not None:
+            continue
+        service = services.by_name[name]
+        has_data = _has_persistent_data(audit_input, service, profile.storage)
+        if profile.route is None and not has_data and (reason := infer_short_lived_reason(service)):
+            reasons[name] = reason
+    return reasons
+
+
+def _has_persistent_data(audit_input: AuditInput, service: KnownService, storage: Storage) -> bool:
+    state = audit_input.scenario.applications.get(service.name, Application()).state
+    return (
+        storage.has_data_mount
+        or (storage.is_store and runs_server_command(service))
+        or state not in (None, "none")
+    )
+
+
+def build_downsizing_overrides(audit_input: AuditInput) -> dict[str, Json]:
+    """Return overrides that make oversized services with persistent data small enough to audit.
+
+    The overrides lower the replica count or the health check interval, so that these services are
+    not skipped.
+    """
+    services, oversized = Services(audit_input.scenario), find_oversized_services(audit_input)
+    reduced: dict[str, Json] = {}
+    for name, profile in build_profiles(audit_input).items():
+        if name in oversized and _has_persistent_data(
+            audit_input, services.by_name[name], profile.storage
+        ):
+            keys = reduced[name] = {}
+            if (get_desired_task_count(profile.spec.mode) or 0) > MAX_REPLICAS:
+                keys["deploy"] = {"replicas": 3}
+            if _compute_first_probe_delay(profile.spec) > MAX_FIRST_PROBE:
+                keys["healthcheck"] = {"interval": "1m"}
+    return reduced
+
+
+def _compute_first_probe_delay(spec: ServiceSpec) -> Duration:
+    health = spec.task.container.health
+    return 0 if health is None or health.is_off else predict_first_health_result(health, 0)[0]
+
+
+def find_oversized_services(audit_input: AuditInput) -> dict[str, str]:
+    """Return the services that are too expensive to audit, each with the reason.
+
+    Such a service has too many replicas, or waits too long for its first health check.
+    """
+    reasons = {}
+    for spec in audit_input.scenario.services:
+        replicas, first_probe = (
+            get_desired_task_count(spec.mode) or 0,
+            _compute_first_probe_delay(spec),
+        )
+        if replicas > MAX_REPLICAS:
+            reasons[spec.name] = (
+                f"has {replicas:,} replicas, and the limit is {MAX_REPLICAS}; "
+                "lower the number in a second file: stack.yml,fewer.yml"
+            )
+        elif first_probe > MAX_FIRST_PROBE:
+            reasons[spec.name] = (
+                f"waits {format_duration(first_probe)} for its first health check, and the limit "
+                f"is {format_duration(MAX_FIRST_PROBE)}; shorten the check's interval"
+            )
+    return reasons

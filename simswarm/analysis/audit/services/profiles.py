@@ -1,0 +1,188 @@
+"""Infers a profile of each service in a stack: its nodes, its route, and the state it holds.
+
+Invariant: when in doubt, a service is treated as stateful, so that no fix runs two of its tasks
+concurrently.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.services.lifetime import may_run_once, runs_server_command
+from simswarm.analysis.audit.services.quorums import find_quorums
+from simswarm.analysis.audit.services.routes import (
+    Route,
+    find_routes,
+    get_route_proxies,
+    has_proxy_labels,
+    has_tool_image,
+    is_proxied,
+)
+from simswarm.analysis.audit.services.storage import Storage, infer_storage
+from simswarm.scenario import proxies
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.specs import (
+    Replicated,
+    RestartPolicy,
+    ServiceSpec,
+    get_desired_task_count,
+)
+from simswarm.worlds.sim.machine.known_images import find_known_image
+
+_NAMES_NODE = re.compile(r"node\.(hostname|id)\s*==", re.IGNORECASE)
+
+
+@dataclass(frozen=True)
+class Profile:
+    """The audit's facts and assumptions about a service: eligible nodes, storage and routing."""
+
+    spec: ServiceSpec
+    nodes: tuple[str, ...]
+    """The available nodes that satisfy the service's placement constraints."""
+    route: Route | None
+    is_tool: bool
+    storage: Storage
+    may_hold_state: bool
+    may_run_once: bool
+    """True if the service may be a one-off command, which any update could run again."""
+    quorum: tuple[str, ...]
+    """The services that form a quorum with this service, including itself; empty if there is none.
+    """
+    has_health_check: bool
+    is_image_inspected: bool
+    """True if the image's volumes and health check were read from the local engine."""
+    is_start_time_known: bool
+    has_proxy_labels: bool
+
+    @property
+    def name(self) -> str:
+        """The service's name."""
+        return self.spec.name
+
+    @property
+    def tasks(self) -> int:
+        """The desired number of tasks."""
+        count = get_desired_task_count(self.spec.mode)
+        return len(self.nodes) if count is None else count
+
+    @property
+    def is_replicated(self) -> bool:
+        """True if the service runs in replicated mode."""
+        return isinstance(self.spec.mode, Replicated)
+
+    @property
+    def is_global_without_nodes(self) -> bool:
+        """True for a global service with no eligible node. Swarm then creates no pending task."""
+        return not self.is_replicated and not self.nodes
+
+    @property
+    def is_pinned_by_name(self) -> bool:
+        """True if a constraint names one node, so that no assumption about labels is needed."""
+        return any(map(_NAMES_NODE.search, self.spec.task.placement.constraints))
+
+    @property
+    def uses_host_network(self) -> bool:
+        """True if the service is attached to the host network.
+
+        Two of its tasks on one node would then compete for a port, unnoticed by the scheduler.
+        """
+        return any(network.target == "host" for network in self.spec.task.networks)
+
+    @property
+    def is_bound_to_node_address(self) -> bool:
+        """True if clients reach a task only at the address of the node that runs it."""
+        ports = self.spec.endpoint.ports if self.spec.endpoint else ()
+        return self.uses_host_network or any(port.mode == "host" for port in ports)
+
+    @property
+    def starts_quickly(self) -> bool:
+        """True for a well-known server that has no data to load, such as a proxy or a cache."""
+        storage = self.storage
+        is_cache = storage.data.image.in_memory_command is not None and not storage.has_data_mount
+        return storage.has_stateless_image or is_cache
+
+    @property
+    def restart(self) -> RestartPolicy:
+        """The service's restart policy, or the default policy."""
+        return self.spec.task.restart or RestartPolicy()
+
+    @property
+    def is_polled(self) -> bool:
+        """True if the service's proxy discovers its tasks by periodic polling."""
+        if self.route is None or not is_proxied(self.route):
+            return False
+        return self.route.applications[self.route.path[0]]["resolve"] not in ("always", "once")
+
+    @property
+    def has_unknown_proxy(self) -> bool:
+        """True if the service has labels for a reverse proxy that is not part of the stack."""
+        flow = self.route and self.route.flow
+        return self.has_proxy_labels and bool(flow and flow.get("via") == "vip")
+
+    @property
+    def serves_clients(self) -> bool:
+        """True if client requests reach the service without passing through an admin tool."""
+        return self.route is not None and not self.is_tool
+
+
+def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
+    """Return the profile of each service, by its name."""
+    scenario, services = audit_input.scenario, Services(audit_input.scenario)
+    routes, quorums = find_routes(audit_input, services), find_quorums(scenario, services)
+    absent = audit_input.unavailable_nodes
+    nodes = [node for node in build_scheduler_nodes(scenario.cluster) if node.name not in absent]
+    by_name = {}
+    for service in services:
+        spec, route = service.spec, routes.get(service.name)
+        container = spec.task.container
+        image = scenario.behaviour(spec)
+        state = scenario.applications.get(spec.name, Application()).state
+        storage = infer_storage(service, scenario)
+        is_in_front = bool(service.ports) or has_proxy_labels(service) or is_proxied(route)
+        is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
+        runs_once = audit_input.is_declared_one_shot(spec.name) is None and may_run_once(
+            service,
+            services,
+            is_exposed=is_in_front,
+            has_server_image=storage.is_store or storage.has_stateless_image,
+        )
+        health = container.health
+        entry = route and next(
+            (hop for hop in route.path if hop not in get_route_proxies(route)), None
+        )
+        by_name[spec.name] = Profile(
+            spec,
+            tuple(node.name for node in nodes if satisfies(spec.task.placement.constraints, node)),
+            route,
+            is_tool=has_tool_image(services.by_name[entry] if entry else service),
+            storage=storage,
+            may_hold_state=state != "none" and not is_stateless,
+            may_run_once=runs_once,
+            quorum=quorums.get(spec.name, ()),
+            has_health_check=image.healthy is not None if health is None else not health.is_off,
+            is_image_inspected=audit_input.inspected_images.get(container.image, False),
+            is_start_time_known=image.listen is not None,
+            has_proxy_labels=has_proxy_labels(service),
+        )
+    return by_name
+
+
+def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:
+    """Return True if the stack shows that tasks of a service can run side by side."""
+    if storage.is_writable or storage.is_store or _is_named_after_store(service) or not is_exposed:
+        return False
+    if (get_desired_task_count(service.spec.mode) or 1) > 1:
+        return True
+    # A second task on another node would read another copy of a local volume or directory.
+    return storage.has_stateless_image and runs_server_command(service) and not storage.read
+
+
+def _is_named_after_store(service: KnownService) -> bool:
+    """Return True if a word of the image's name is a program with state, as in `etcd-swarm`."""
+    words = re.split("[-_]", proxies.image_name(service))
+    return any(find_known_image(word).holds not in (None, "nothing") for word in words)

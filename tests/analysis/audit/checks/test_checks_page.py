@@ -1,0 +1,46 @@
+"""The reference page of the checks has a section for each, with an example that really fails."""
+
+from __future__ import annotations
+
+import re
+from typing import get_args
+
+import pytest
+
+from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.scenario.model.audit import Check
+from tests.analysis.audit.audited import InProcess
+from tests.scenario.places import ROOT
+
+PAGE = (ROOT / "docs/reference/audit-checks.md").read_text()
+SECTIONS = dict(re.findall(r"^## ([^\n]+)\n(.*?)(?=^## |\Z)", PAGE, re.MULTILINE | re.DOTALL))
+
+
+@pytest.fixture(scope="module")
+def _check_invariants():
+    """Replace the fixture of conftest.py: other tests check the invariants of such experiments."""
+
+
+def test_every_check_has_a_section_with_its_experiment_an_example_and_a_fix():
+    assert sorted(SECTIONS) == sorted(get_args(Check))
+    for check, section in SECTIONS.items():
+        for part in ("**Experiment.**", "```yaml", "**Fix.**"):
+            assert part in section, check
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("check", SECTIONS)
+def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
+    # Testing the fixes would double the time.
+    monkeypatch.setattr("simswarm.analysis.audit.auditor.build_proposals", lambda *_: {})
+    stack, *others = re.findall(r"```yaml\n(.*?)```", SECTIONS[check], re.DOTALL)
+    (tmp_path / "stack.yml").write_text(stack)
+    on = None
+    if others and others[0].startswith("# swarm.yaml"):
+        on = tmp_path / "swarm.yaml"
+        on.write_text(others[0])
+    audit_input = read_audit_input([tmp_path / "stack.yml"], InputOptions(on=on))
+    report = Auditor(InProcess()).audit(audit_input)
+    assert check in {finding.check for finding in report.findings}

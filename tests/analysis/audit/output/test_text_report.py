@@ -1,0 +1,70 @@
+"""The default report has one block per cause, and only actionable findings decide the verdict."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+from simswarm.analysis.audit.output.text_report import TextReport
+from simswarm.analysis.audit.summary import Threshold, summarize
+from tests.analysis.audit.audited import audited
+
+pytestmark = pytest.mark.slow
+SERVICES = {
+    "web": {"image": "nginx:1", "ports": ["80:80"]},
+    "mail": {"image": "mail:1"},
+    "queue": {"image": "queue:1", "ports": ["81:80"]}
+    | {"deploy": {"restart_policy": {"condition": "on-failure"}}},
+    "db": {
+        "image": "postgres:16",
+        "volumes": ["data:/var/lib/postgresql/data"],
+        "deploy": {"placement": {"constraints": ["node.hostname == m1"]}},
+    },
+}
+
+
+@pytest.fixture(scope="module")
+def report(tmp_path_factory):
+    cluster = {"managers": 3, "workers": 0}
+    return audited(tmp_path_factory.mktemp("stack"), SERVICES, cluster=cluster)
+
+
+def only(report, service):
+    entries = tuple(entry for entry in report.entries if entry.finding.service == service)
+    return replace(report, entries=entries)
+
+
+def test_the_table_comes_first_and_the_defaults_come_once_and_last(report):
+    lines = list(TextReport(report, summarize(report), None).format_short())
+    text = "\n".join(lines)
+    assert lines[0].startswith("downtime")
+    assert text.count("Docker's default update settings") == 1
+    assert text.index("[never-restarted]") < text.index("Docker's default update settings")
+    assert text.count("failure_action: rollback") == 1
+    assert all(finding.check in text for finding in report.findings)
+    (line,) = [line for line in lines if "single-node" in line]
+    assert line == "limit   db: down while the node with the data is down [single-node, patching]"
+
+
+def test_the_verbose_report_has_every_finding_and_assumption(report):
+    text = TextReport(report, summarize(report), None, width=10_000)
+    lines = "\n".join(text.format_verbose())
+    assert all(finding.message in lines for finding in report.findings)
+    assert all(assumption in lines for assumption in report.assumptions)
+
+
+def test_limitations_fail_only_a_strict_audit(report):
+    limited, strict = only(report, "db"), Threshold(is_strict=True)
+    assert {finding["actionable"] for finding in limited.to_json()["findings"]} == {False}
+    assert summarize(limited, Threshold("blip")).verdict == "pass"
+    assert summarize(limited, strict).verdict == "fail"
+    assert summarize(only(report, "web")).verdict == "fail"
+    assert "failed" not in {outcome.status for outcome in build_ci_outcomes(limited, Threshold())}
+    assert "failed" in {outcome.status for outcome in build_ci_outcomes(limited, strict)}
+
+
+def test_an_unchecked_part_makes_a_passing_audit_undecided(report):
+    assert summarize(replace(only(report, "db"), unchecked=("x",))).verdict == "undecided"
+    assert summarize(replace(report, unchecked=("x",))).verdict == "fail"
