@@ -80,7 +80,7 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
     """
     audit_input = audit_input.without_services(find_excluded_services(audit_input))
     skipped = {
-        name: f"{reason}; list it under x-simswarm.audit.one_shot, or write [] there to audit it"
+        name: f"{reason}; to confirm that, add x-simswarm: {{audit: {{one_shot: [NAME]}}}}"
         for name, reason in find_likely_one_shots(audit_input).items()
     }
     oversized, reduced = (

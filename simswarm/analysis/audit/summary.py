@@ -18,6 +18,8 @@ from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
 Verdict = Literal["pass", "fail", "undecided"]
 Default = Literal["update", "replicas"]
 """A default of Docker that causes the same findings for every service that keeps it."""
+_TABULATED_CHECKS = ("broken-release", "deploy-loses-requests", "patching", "single-replica")
+"""The checks whose downtimes the table shows."""
 
 
 @dataclass(frozen=True)
@@ -69,6 +71,8 @@ class Summary:
     """The actionable findings, worst first. Within a severity, Docker's defaults come last."""
     limitations: tuple[Group, ...]
     """The findings that no safe change to the stack file removes, grouped by their `advice`."""
+    brief_downtimes: Group | None
+    """The blips that have no tested fix, don't fail the audit, and are shown in the table."""
     not_new: tuple[Group, ...]
     """The actionable findings that the stack given with `--against` has too."""
     accepted: tuple[Group, ...]
@@ -89,23 +93,32 @@ class Summary:
             (self.unchecked, "not checked", "not checked"),
         )
         parts = [plural(count, noun, nouns) for count, noun, nouns in counts if count]
-        return ", ".join(parts) or "no findings"
+        return ", ".join(parts) or ("brief downtimes" if self.brief_downtimes else "no findings")
 
 
 def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
     """Group the findings of a report by cause, and decide its verdict under `threshold`."""
+    threshold = threshold or Threshold()
     accepted = [entry for entry in report.entries if entry.accepted]
-    remaining = [entry for entry in report.entries if not entry.accepted]
+    brief = [entry for entry in report.entries if _is_brief_downtime(entry, threshold)]
+    remaining = [entry for entry in report.entries if not entry.accepted and entry not in brief]
     limitations = [entry for entry in remaining if not entry.is_actionable]
     actionable = [entry for entry in remaining if entry.is_actionable]
     return Summary(
         problems=_group_by_cause(report, [entry for entry in actionable if entry.is_new]),
         limitations=_group_by(limitations, lambda entry: entry.advice),
+        brief_downtimes=Group(tuple(brief)) if brief else None,
         not_new=_group_by_cause(report, [entry for entry in actionable if not entry.is_new]),
         accepted=_group_by(accepted, lambda entry: entry.accepted),
         unchecked=len(report.unchecked),
-        verdict=_decide_verdict(report, threshold or Threshold()),
+        verdict=_decide_verdict(report, threshold),
     )
+
+
+def _is_brief_downtime(entry: Entry, threshold: Threshold) -> bool:
+    is_tabulated = entry.finding.severity == "blip" and entry.finding.check in _TABULATED_CHECKS
+    needs_attention = entry.fix is not None or threshold.is_exceeded_by(entry)
+    return is_tabulated and not (needs_attention or entry.accepted)
 
 
 def _decide_verdict(report: Report, threshold: Threshold) -> Verdict:

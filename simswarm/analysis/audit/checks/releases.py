@@ -104,8 +104,11 @@ def _describe_other_start_times(context: Context, name: str) -> str:
 
 
 def _explain_broken_release(profile: Profile, effect: Effect) -> str:
-    monitor = (profile.spec.update or UpdateConfig()).monitor or UPDATE_MONITOR
+    update = profile.spec.update or UpdateConfig()
+    monitor = update.monitor or UPDATE_MONITOR
     match effect.update:
+        case "completed" if update.max_failure_ratio >= 1:
+            return 'max_failure_ratio tolerates the failure of all tasks, so the update "completes"'
         case "completed" if not profile.has_health_check and monitor <= BROKEN_RELEASE_LIFETIME:
             period = format_seconds(monitor / SECOND)
             return f'the update monitors each new task for only {period}, and then "completes"'

@@ -39,12 +39,15 @@ def report_not_restarted(
     elif restart.condition == RestartCondition.ON_FAILURE:
         setting += "; and condition: on-failure doesn't replace a task that exits with 0"
     count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}
+    message = f"a task of {profile.name} that {event} is never replaced"
+    if profile.may_run_once and context.experiment == TaskExit(profile.name):
+        message += ", which suits only a one-off command"
     return Weakness(
         "never-restarted",
-        f"a task of {profile.name} that {event} is never replaced",
+        message,
         f"the restart policy has {setting}",
         ("deploy", "restart_policy"),
-        assumptions=() if profile.route else ("the service is long-running (audit.one_shot)",),
+        assumptions=("the service is long-running",) if profile.may_run_once else (),
         expectation={"running": count},
     )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
@@ -16,6 +17,7 @@ from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal
 from simswarm.analysis.audit.fixes.releases import propose_release_fix
 from simswarm.analysis.audit.fixes.safety import (
+    AFTER_PIN,
     IF_CAPACITY,
     IF_SERVER,
     IF_STATELESS,
@@ -62,14 +64,24 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
-        if proposal.keys and profile.may_run_once:
-            proposal = Proposal(f"{IF_SERVER}: {proposal.description}")
-        elif any(map(is_restart_triggering_key, proposal.keys)) and not is_data_safe_during_restart(
-            setup, profile, gets_pin=profile.name in pins
-        ):
-            proposal = Proposal(f"{proposal.description}; {UNSAFE}")
+        proposal = _guard_against_restart(setup, profile, proposal, gets_pin=profile.name in pins)
         result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
     return result
+
+
+def _guard_against_restart(
+    setup: Setup, profile: Profile, proposal: Proposal, *, gets_pin: bool
+) -> Proposal:
+    """Add the condition under which a change is safe, or turn the change into advice."""
+    if proposal.keys and profile.may_run_once:
+        return Proposal(f"{IF_SERVER}: {proposal.description}")
+    if not any(map(is_restart_triggering_key, proposal.keys)):
+        return proposal
+    if gets_pin:
+        return replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")
+    if is_data_safe_during_restart(setup, profile):
+        return proposal
+    return Proposal(f"{proposal.description}; {UNSAFE}")
 
 
 def _withhold_if_input_is_missing(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:

@@ -21,6 +21,9 @@ from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
 
+_NO_FAILURE_RATIO = 0.001
+"""A ratio that tolerates no failed task. Docker ignores a 0 in an override file."""
+
 
 def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> Proposal:
     """Return update settings that contain a broken release, or make a good release seamless."""
@@ -37,7 +40,8 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
     if is_broken and profile.storage.has_versioned_data:
         return Proposal(NO_ROLLBACK, is_limitation=True)
     if profile.tasks == 1 and not can_overlap:
-        if needs_own_node or profile.storage.has_data_mount or profile.storage.is_store:
+        storage = profile.storage
+        if profile.is_bound_to_node_address or storage.has_data_mount or storage.is_store:
             return Proposal("the old task must stop before the new one starts", is_limitation=True)
         condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
         return Proposal(f"a health check and order: start-first, {condition}")
@@ -52,13 +56,13 @@ def _build_update_settings(
     keys: dict[tuple[str, ...], Any] = {}
     parts, tradeoff = [], []
 
-    def set_update_key(key: str, value: str | int) -> None:
+    def set_update_key(key: str, value: str | float) -> None:
         keys[*UPDATE_KEY, key] = value
         parts.append(f"{key}: {value}")
 
     # Adding a health check replaces the tasks, which empties a store without a volume.
-    can_restart = is_data_safe_during_restart(setup, profile, gets_pin=False)
-    has_spare_task = can_overlap or profile.tasks > 1
+    can_restart = is_data_safe_during_restart(setup, profile)
+    has_spare_task = can_overlap or profile.tasks > 1 or update.order == UpdateOrder.START_FIRST
     check_helps = has_spare_task or is_broken
     if not profile.has_health_check and profile.route and check_helps and can_restart:
         keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
@@ -77,8 +81,8 @@ def _build_update_settings(
             set_update_key("failure_action", "pause")
         if (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
-        if update.max_failure_ratio:
-            set_update_key("max_failure_ratio", 0)
+        if update.max_failure_ratio * profile.tasks >= 1:
+            set_update_key("max_failure_ratio", _NO_FAILURE_RATIO)
     elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(profile)):
         keys["deploy", "labels", label] = "true"
         parts.append(f"the label {label}")

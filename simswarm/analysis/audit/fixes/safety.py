@@ -7,22 +7,20 @@ from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.swarm.model.specs import Resources, UpdateConfig, UpdateOrder
 
-UNSAFE = "apply it by hand, because it replaces a task whose state may be lost"
+UNSAFE = "not in the override, because it restarts a task that may then lack its data"
 IF_STATELESS = "if it keeps no state in its container"
-IF_SERVER = (
-    "the service may be a one-off command (see audit.one_shot), which a change could rerun. "
-    "If it is a server"
-)
+AFTER_PIN = "but only together with the pin, because it restarts the task"
+IF_SERVER = "if it is a server, and not a one-off command that any change would run again"
 IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
 
 
-def is_data_safe_during_restart(setup: Setup, profile: Profile, *, gets_pin: bool) -> bool:
+def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
     """Return True if a replacement task is guaranteed exclusive access to the service's data.
 
     The result does not rely on the experiments, which may use assumed labels or may not have run.
     """
     storage = profile.storage
-    if gets_pin or not profile.may_hold_state:
+    if not profile.may_hold_state:
         return True
     if storage.is_volume_missing or storage.unnamed or storage.seems_shared:
         return False

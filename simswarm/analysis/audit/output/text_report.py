@@ -26,18 +26,13 @@ from simswarm.swarm.base.words import plural
 
 WIDTH = 100
 _INDENT = " " * 8
-DEFAULT_HEADLINES = {
-    "update": "Docker's default update settings",
-    "replicas": "Docker's default of one replica",
-}
 _DEFAULT_EFFECTS = {
-    "broken-release": "a broken release causes an outage until an operator intervenes",
-    "deploy-loses-requests": "every deploy fails requests",
+    "broken-release": "by default, a broken release of {} is not rolled back",
+    "deploy-loses-requests": "by default, every deploy of {} fails requests",
+    "single-replica": "with one replica, a node failure interrupts {}",
+    "patching": "with one replica, maintenance interrupts {}",
 }
-_MINOR_ADVICE = {
-    "update": "deploys fail requests; if stateless, add a health check and start-first",
-    "replicas": "one replica; if stateless, set replicas: 2",
-}
+"""The message for all findings of a check that follow from Docker's defaults."""
 
 
 @dataclass(frozen=True)
@@ -52,10 +47,9 @@ class TextReport:
 
     def format_short(self) -> Iterator[str]:
         """Yield the lines of the default report, without the verdict."""
-        blocks = [group for group in self.summary.problems if not _is_minor(group)]
         yield from _separate(
             list(self._format_table()),
-            *(list(self._format_group(group)) for group in blocks),
+            *(list(self._format_group(group)) for group in self.summary.problems),
             [
                 *self._format_one_line_groups(),
                 *self._format_unchecked(),
@@ -92,7 +86,7 @@ class TextReport:
 
     def _format_group(self, group: Group) -> Iterator[str]:
         if group.default is not None:
-            yield from self._format_default(group, DEFAULT_HEADLINES[group.default])
+            yield from self._format_default(group)
             return
         label, checks = group.severity.upper(), f" [{', '.join(group.checks)}]"
         for message, place in _merge_messages(group).items():
@@ -103,18 +97,19 @@ class TextReport:
         yield from self._format_fields("fix", _describe_fixes(group))
         yield from self._format_tradeoffs(group.entries)
 
-    def _format_default(self, group: Group, headline: str) -> Iterator[str]:
+    def _format_default(self, group: Group) -> Iterator[str]:
         """Yield one block for the findings that follow from a default, without their figures."""
-        yield from self._format_headline(
-            group.severity.upper(), headline, group.entries[0].finding.place
-        )
+        label = group.severity.upper()
         for check in group.checks:
-            services = _join_services(e for e in group.entries if e.finding.check == check)
-            effect = _DEFAULT_EFFECTS.get(check, "down until Swarm has replaced the task")
-            yield from self._wrap(_INDENT, f"{services}: {effect} [{check}]")
-        # Advice about a blip would bury the fixes; the verbose report has it.
-        advised = [e for e in group.entries if e.fix is None and e.finding.severity != "blip"]
-        advice = _describe_fixes(Group(tuple(advised)), names_services=True)
+            entries = [entry for entry in group.entries if entry.finding.check == check]
+            message = f"{_DEFAULT_EFFECTS[check].format(_join_services(entries))} [{check}]"
+            if label:
+                yield from self._format_headline(label, message, entries[0].finding.place)
+            else:
+                yield from self._wrap(_INDENT, message)
+            label = ""
+        advised = Group(tuple(entry for entry in group.entries if entry.fix is None))
+        advice = _describe_fixes(advised, names_services=True)
         yield from self._format_fields("fix", [*_describe_changed_keys(group), *advice])
         yield from self._format_tradeoffs(group.entries)
 
@@ -143,11 +138,11 @@ class TextReport:
             return f"{services}: {text} [{', '.join(group.checks)}]"
 
         summary = self.summary
-        for group in filter(_is_minor, summary.problems):
-            assert group.default is not None
-            yield from self._wrap("BLIP    ", describe(group, _MINOR_ADVICE[group.default]))
         for group in summary.limitations:
             yield from self._wrap("limit   ", describe(group, group.entries[0].advice))
+        if (brief := summary.brief_downtimes) is not None:
+            checks = ", ".join(brief.checks)
+            yield from self._wrap("note    ", f"see the table for brief downtimes [{checks}]")
         for group in summary.not_new:
             yield from self._wrap("not new ", describe(group, SEVERITY_NOUNS[group.severity]))
         for group in summary.accepted:
@@ -173,6 +168,8 @@ class TextReport:
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         for row in rows:
             yield "   ".join(map(str.ljust, row, widths)).rstrip()
+        if any(cell.has_lost_data for cells in effects.values() for cell in cells.values()):
+            yield "* with data loss"
 
     def _format_unchecked(self) -> Iterator[str]:
         for reason in self.report.unchecked:
@@ -227,12 +224,6 @@ def _separate(*blocks: Sequence[str]) -> Iterator[str]:
         yield from (*block, "")
 
 
-def _is_minor(group: Group) -> bool:
-    """Return True for blips that follow from a default and have no tested fix."""
-    has_fix = any(entry.fix is not None for entry in group.entries)
-    return group.default is not None and group.severity == "blip" and not has_fix
-
-
 def _merge_messages(group: Group) -> dict[str, Place]:
     """Return the messages of a group with their places, one for each service at most.
 
@@ -256,7 +247,7 @@ def _format_cell(cell: Cell | None) -> str:
     if cell is None:
         return "?"
     downtime = format_seconds(cell.seconds) if cell.seconds else "-"
-    return f"{downtime}, data loss" if cell.has_lost_data else downtime
+    return f"{downtime} *" if cell.has_lost_data else downtime
 
 
 def _join_unique(texts: Iterable[str]) -> str:

@@ -44,6 +44,7 @@ _ONE_OFF_COMMAND = re.compile(
     r"|(import|restore|load)([_-](data|fixtures|db))?(\.(py|sh|js|rb|php))?)([\s;\"']|$)"
 )
 """Programs and subcommands that are known to exit when their work is done."""
+_ENDLESS_LOOP = re.compile(r"\bwhile (true|:)\s*[;\n](?!.*\b(break|exit)\b)", re.DOTALL)
 _LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
 
 
@@ -125,6 +126,8 @@ def may_run_once(
         or _ONE_OFF_FLAGS.search(command)
     ):
         return True
+    if _ENDLESS_LOOP.search(command):
+        return False
     # A one-off command often inherits image, health check and proxy labels from a YAML anchor.
     has_own_labels = not any(
         other is not service and other.spec.labels == service.spec.labels for other in services

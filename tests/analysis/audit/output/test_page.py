@@ -47,7 +47,12 @@ def render_body(report: Report) -> str:
 def test_the_verdict_and_the_table_come_before_the_findings(report):
     body = render_body(report)
     assert body.index('class="badge fail"') < body.index("<table") < body.index("<article")
-    assert re.findall(r"<h2>(.*?)</h2>", body)[1:] == ["Findings", "Limitations", "Assumptions"]
+    assert re.findall(r"<h2>(.*?)</h2>", body)[1:] == [
+        "Findings",
+        "Limitations",
+        "Brief downtimes",
+        "Assumptions",
+    ]
 
 
 def test_every_finding_occurs_once_and_the_cells_link_to_findings(report):

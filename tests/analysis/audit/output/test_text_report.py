@@ -40,12 +40,18 @@ def test_the_table_comes_first_and_the_defaults_come_once_and_last(report):
     lines = list(TextReport(report, summarize(report), None).format_short())
     text = "\n".join(lines)
     assert lines[0].startswith("downtime")
-    assert text.count("Docker's default update settings") == 1
-    assert text.index("[never-restarted]") < text.index("Docker's default update settings")
+    assert text.count("by default, a broken release") == 1
+    assert text.index("[never-restarted]") < text.index("by default, a broken release")
     assert text.count("failure_action: rollback") == 1
     assert all(finding.check in text for finding in report.findings)
     (line,) = [line for line in lines if "single-node" in line]
     assert line == "limit   db: down while the node with the data is down [single-node, patching]"
+
+
+def test_brief_downtimes_share_a_line_unless_they_fail_the_audit(report):
+    brief = summarize(report).brief_downtimes
+    assert set(brief.services) == {"queue", "mail"}
+    assert summarize(report, Threshold("blip", is_strict=True)).brief_downtimes is None
 
 
 def test_the_verbose_report_has_every_finding_and_assumption(report):

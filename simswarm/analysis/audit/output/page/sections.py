@@ -17,7 +17,6 @@ from simswarm.analysis.audit.inputs.origin import parse_minor_version
 from simswarm.analysis.audit.output.override_file import format_label_commands, format_yaml_block
 from simswarm.analysis.audit.output.page.replay import Replay
 from simswarm.analysis.audit.output.page.table import get_anchor, get_status, render_table
-from simswarm.analysis.audit.output.text_report import DEFAULT_HEADLINES
 from simswarm.analysis.audit.report import Entry, Report
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.report.viewer.page import escape_html
@@ -26,6 +25,11 @@ from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.words import plural
 
+_DEFAULT_TITLES = {
+    "update": "Docker's default update settings",
+    "replicas": "Docker's default of one replica",
+}
+_BRIEF_DOWNTIMES = "These end without intervention, and the audit has no tested fix for them."
 _LIMITATIONS = "No safe change to the stack file removes these. They fail only with --strict."
 _NOT_NEW = "The stack that was given with --against has these too."
 _UNCHECKED = "The audit has no result for these parts of the stack."
@@ -48,6 +52,7 @@ class Sections:
     def render(self) -> str:
         """Return the header and all sections that have content."""
         report, summary = self.report, self.summary
+        brief = [self._render_problem(summary.brief_downtimes)] if summary.brief_downtimes else []
         sections = (
             render_table(report),
             _render_section("Findings", "", map(self._render_problem, summary.problems)),
@@ -55,6 +60,7 @@ class Sections:
             _render_section(
                 "Limitations", _LIMITATIONS, map(self._render_limitation, summary.limitations)
             ),
+            _render_section("Brief downtimes", _BRIEF_DOWNTIMES, brief),
             _render_section("Not new", _NOT_NEW, map(self._render_problem, summary.not_new)),
             _render_section("Accepted", "", map(self._render_accepted, summary.accepted)),
             _render_section("Assumptions", _ASSUMPTIONS, [_render_list(report.assumptions)]),
@@ -84,7 +90,7 @@ class Sections:
         }
         title = ", ".join(group.services) or "the swarm"
         if group.default is not None:
-            title = DEFAULT_HEADLINES[group.default]
+            title = _DEFAULT_TITLES[group.default]
         return self._render_card(group, title, fields)
 
     def _render_limitation(self, group: Group) -> str:
