@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.scenario.assumptions import ARP_CACHE, Assumption, merge_assumption_lines
 from simswarm.swarm.base.words import plural
 
 MAX_SHORT_LENGTH = 88
@@ -68,13 +68,15 @@ def format_assumptions(assumptions: Sequence[Assumption], *, verbose: bool) -> l
 def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
     """Return a short phrase for each topic that the assumptions cover.
 
-    The cluster size comes first, so that it is never truncated.
+    The shared ARP cache and the cluster size come first, so that they are never truncated.
     """
-    sizes, others = [], []
+    optimistic, sizes, others = [], [], []
     owners: dict[tuple[str, str], set[str]] = {}
     for assumption in assumptions:
         key, value = assumption.key, assumption.value
-        if key in _CLUSTER_SIZE:
+        if key == ARP_CACHE:
+            optimistic.append("a shared ARP cache (optimistic)")
+        elif key in _CLUSTER_SIZE:
             phrase = _CLUSTER_SIZE[key].format(value)
             sizes.append(re.sub(r"^(1 \w+)s\b", r"\1", phrase))  # "1 worker", not "1 workers"
         elif match := _OWNED_SETTING.match(key):
@@ -88,7 +90,7 @@ def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
     for (topic, kind), names in owners.items():
         topics_by_owner.setdefault(_format_kind_and_names(kind, sorted(names)), []).append(topic)
     owned = [f"{' and '.join(topics)} of {owner}" for owner, topics in topics_by_owner.items()]
-    return list(dict.fromkeys([*sizes, *owned, *others]))
+    return list(dict.fromkeys([*optimistic, *sizes, *owned, *others]))
 
 
 def _format_kind_and_names(kind: str, names: Sequence[str]) -> str:

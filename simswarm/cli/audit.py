@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -52,10 +51,8 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
 
     from simswarm.analysis.audit.inputs.audit_input import AuditInput
-    from simswarm.analysis.audit.inputs.options import InputOptions
     from simswarm.analysis.audit.inputs.stack_names import StackArgument
-    from simswarm.analysis.audit.report import Entry, Report
-    from simswarm.analysis.audit.summary import Threshold
+    from simswarm.analysis.audit.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
 _EXIT_CODES = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
@@ -156,6 +153,8 @@ class _Outputs:
     """The real node of each service, if known, for the commands that come with the overrides."""
     suggests_fix: bool
     """True if `--fix` is possible, but was not given."""
+    scenario: Path | None
+    """The audited file if it is a scenario, for the command that audits the overrides."""
 
 
 @handle_errors
@@ -188,8 +187,10 @@ def audit(
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
     from simswarm.analysis.audit.inputs.options import InputOptions
+    from simswarm.analysis.audit.inputs.reading import is_scenario
     from simswarm.analysis.audit.inputs.stack_names import StackArgument
-    from simswarm.analysis.audit.summary import Threshold, summarize
+    from simswarm.analysis.audit.inputs.versions import read_versions
+    from simswarm.analysis.audit.report import Threshold
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.runner.executor import open_workers
 
@@ -207,12 +208,14 @@ def audit(
     options = InputOptions(
         on=on, nodes=node_count, variables=variables, allow_outside_files=allow_outside_files
     )
-    audit_input, old, files = _read_inputs(arguments, against or (), options)
+    older = [_parse_stack_argument(text) for text in against] if against else None
+    audit_input, old, files = read_versions(arguments, older, options, warn)
     if inspect_images:
         audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
     folder = out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
     overrides = plan_override_files(audit_input, fix)
-    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix=fix is None and bool(stacks))
+    suggests_fix, scenario = fix is None and bool(stacks), next(filter(is_scenario, files), None)
+    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix, scenario)
     _check_outputs(outputs)
     audit_input = replace(audit_input, earlier_labels=read_earlier_labels(overrides))
     print_file_warnings(audit_input.warnings)
@@ -222,7 +225,7 @@ def audit(
         open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
     ):
         report = _run_audit(audit_input, old, threshold, outputs, pool, start_time)
-    raise typer.Exit(_EXIT_CODES[summarize(report, threshold).verdict])
+    raise typer.Exit(_EXIT_CODES[report.decide_verdict(fail_on=fail_on, strict=strict)])
 
 
 def _run_audit(
@@ -241,16 +244,17 @@ def _run_audit(
     with show_run_progress() as progress:
         report = Auditor(pool, progress, _print_first_findings).audit(audit_input, old)
     folder = _save_scenarios(report, outputs.folder)
-    _print_report(report, threshold, folder, time.monotonic() - start_time)
+    print_status(f"took {time.monotonic() - start_time:.0f} s")
+    _print_report(report, threshold, folder, can_fix=outputs.suggests_fix)
     if report.is_interrupted:
         raise typer.Exit(INTERRUPTED)
     for warning in describe_unused_rules(report.findings, audit_input.acceptance_rules):
         warn(f"warning: {warning}")
     with OptionalOutput("the fixes") as override:
         if outputs.overrides:
-            write_override_files(report, audit_input, outputs.overrides, outputs.nodes)
-    if outputs.suggests_fix and report.changes.override:
-        print_detail("        --fix fixes.yml writes the tested fixes; -v shows all details")
+            write_override_files(
+                report, audit_input, outputs.overrides, outputs.nodes, outputs.scenario
+            )
     with OptionalOutput("the page") as page:
         if outputs.page is not None:
             _write_page(report, threshold, folder, pool, outputs.page)
@@ -260,8 +264,9 @@ def _run_audit(
 
 
 def _parse_stack_argument(text: str) -> StackArgument:
-    """Parse `[NAME=]FILE[,FILE...]`. Docker splits the value of `-c` at commas too."""
+    """Parse `[NAME=]FILE[,FILE...]`."""
     from simswarm.analysis.audit.inputs.stack_names import STACK_NAME, StackArgument
+    from simswarm.analysis.audit.inputs.stack_selection import split_file_list
     from simswarm.scenario.shipped import find_scenario
 
     if not text:  # such as an unset shell variable, which must not mean the current directory
@@ -271,23 +276,7 @@ def _parse_stack_argument(text: str) -> StackArgument:
     name, _, files = text.partition("=")
     if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
         name, files = "", text
-    return StackArgument(tuple(map(Path, files.split(","))), name)
-
-
-def _read_inputs(
-    arguments: Sequence[StackArgument], against: Sequence[str], options: InputOptions
-) -> tuple[AuditInput, AuditInput | None, list[Path]]:
-    """Return the input of the audit, its older version, and the files of the former."""
-    from simswarm.analysis.audit.inputs.paths import list_files
-    from simswarm.analysis.audit.inputs.reading import read_audit_input
-    from simswarm.analysis.audit.inputs.stack_selection import select_old_stacks, select_stacks
-
-    stacks, old = select_stacks(arguments, options, warn), None
-    audit_input = read_audit_input(stacks, options)
-    if old_arguments := [_parse_stack_argument(text) for text in against]:
-        old_stacks = select_old_stacks(old_arguments, stacks, options, warn)
-        old = read_audit_input(old_stacks, options, stacks)
-    return audit_input, old, list_files(stacks)
+    return StackArgument(split_file_list(files), name)
 
 
 def _inspect_images(audit_input: AuditInput) -> AuditInput:
@@ -398,7 +387,7 @@ def _write_page(
 
 def _print_first_findings(entries: Sequence[Entry]) -> None:
     """Show the serious findings on a terminal while the fixes are tested."""
-    from simswarm.analysis.audit.summary import Threshold
+    from simswarm.analysis.audit.report import Threshold
 
     if state.shows_progress:
         findings = [entry.finding for entry in entries if Threshold().is_exceeded_by(entry)]
@@ -407,21 +396,22 @@ def _print_first_findings(entries: Sequence[Entry]) -> None:
 
 
 def _print_report(
-    report: Report, threshold: Threshold, folder: Path | None, seconds: float
+    report: Report, threshold: Threshold, folder: Path | None, *, can_fix: bool
 ) -> None:
     from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+    from simswarm.analysis.audit.output.next_steps import format_next_steps
     from simswarm.analysis.audit.output.text_report import WIDTH, TextReport
     from simswarm.analysis.audit.summary import summarize
 
-    print_status(f"took {seconds:.0f} s")
     summary = summarize(report, threshold)
     text = TextReport(report, summary, folder, min(get_report_width() or WIDTH, WIDTH))
     body = text.format_verbose() if state.verbose else text.format_short()
     print_text(*body, *text.format_verdict(), wrap=False)
-    if summary.problems and folder is not None and not state.verbose:
-        scenario = shlex.quote(str(folder / summary.problems[0].entries[0].file_name))
-        print_detail(f"next    simswarm view {scenario}", wrap=False)
+    for line in format_next_steps(
+        report, threshold, folder, is_verbose=state.verbose, can_fix=can_fix
+    ):
+        print_detail(line, wrap=False)
     if state.format in PIPELINE_FORMATS:
         print_outcomes(f"simswarm audit {report.name}", list(build_ci_outcomes(report, threshold)))
     elif state.format != "text":
-        print_json(report.to_json(folder))
+        print_json(report.to_json(folder, fail_on=threshold.severity, strict=threshold.is_strict))

@@ -66,9 +66,15 @@ def read_earlier_labels(files: Sequence[OverrideFile]) -> dict[str, str]:
 
 
 def write_override_files(
-    report: Report, audit_input: AuditInput, files: Sequence[OverrideFile], nodes: Mapping[str, str]
+    report: Report,
+    audit_input: AuditInput,
+    files: Sequence[OverrideFile],
+    nodes: Mapping[str, str],
+    scenario: Path | None,
 ) -> None:
-    """Write the fixes, and print the commands that deploy them.
+    """Write the fixes, and print the commands that deploy them and audit them.
+
+    `scenario` is the audited file if that is a scenario rather than a stack file.
 
     Raises:
         FailedPrecondition: A file would lose a setting that protects data; none is written then.
@@ -81,24 +87,39 @@ def write_override_files(
         save_generated_file(file.path, text)
         for warning in override.describe_new_labels(changes):
             warn(f"warning: {warning}")
-    paths, is_several = ", ".join(str(file.path) for file in files), len(files) > 1
-    if not changes.override:
-        print_detail(f"wrote {paths}, without any fix")
-        return
-    print_detail(f"wrote {paths}; to deploy {'them' if is_several else 'it'}:")
-    commands = [_CHECK_NAMES] if is_several else []
-    commands += format_label_commands(changes.pins, nodes, has_full_names=is_several)
-    commands += [file.deploy_command for file in files if file.origin.select(changes.override)]
-    for command in commands:
-        print_detail(f"  {command}", wrap=False)
-    if is_several:
-        print_detail("to audit the stacks with their fixes, add your options to:")
-        print_detail(f"  {_format_audit_command(files)}", wrap=False)
+    with_fixes = [file for file in files if file.origin.select(changes.override)]
+    if empty := [file for file in files if not file.origin.select(changes.override)]:
+        print_detail(f"wrote {_join_paths(empty)}, without any fix")
+    if with_fixes:
+        print_detail(
+            f"wrote {_join_paths(with_fixes)}; to deploy {'them' if with_fixes[1:] else 'it'}:"
+        )
+        is_several = len(files) > 1
+        commands = [_CHECK_NAMES] if is_several else []
+        commands += format_label_commands(changes.pins, nodes, has_full_names=is_several)
+        for command in (*commands, *(file.deploy_command for file in with_fixes)):
+            print_detail(f"  {command}", wrap=False)
+    if edited := [file for file in files if file.origin.select(changes.by_hand)]:
+        print_detail(f"manual edits remain; see the comments in {_join_paths(edited)}")
+    # A stack that is written inside a scenario has no file to which an override could be added.
+    is_inline = any(source.base for file in files for source in file.origin.sources)
+    if with_fixes and not is_inline:
+        print_detail("to audit again with the fixes, add your options to:")
+        print_detail(f"  {_format_audit_command(files, scenario)}", wrap=False)
 
 
-def _format_audit_command(files: Sequence[OverrideFile]) -> str:
+def _join_paths(files: Sequence[OverrideFile]) -> str:
+    return ", ".join(str(file.path) for file in files)
+
+
+def _format_audit_command(files: Sequence[OverrideFile], scenario: Path | None) -> str:
     words = ["simswarm", "audit"]
-    words += [f"{file.origin.name}={','.join(file.deployed_files)}" for file in files]
-    for file in files:
-        words += ["--against", f"{file.origin.name}={','.join(file.origin.files)}"]
+    if len(files) == 1:
+        words.append(",".join(files[0].deployed_files))
+    else:
+        words += [f"{file.origin.name}={','.join(file.deployed_files)}" for file in files]
+        for file in files:
+            words += ["--against", f"{file.origin.name}={','.join(file.origin.files)}"]
+    if scenario is not None:
+        words += ["--on", str(scenario)]
     return shlex.join(words)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -40,6 +41,11 @@ def open_bundle(text: str) -> Bundle:
 def _open_validated_bundle(path: Path) -> Bundle:
     from simswarm.runner.results.bundle import Bundle
 
+    if path.suffix.lower() in (".yaml", ".yml") and path.is_file():
+        raise InvalidUsage(
+            f"{path} is a YAML file, not a run bundle; if it is a scenario, first run "
+            f"`simswarm run {shlex.quote(str(path))}`, and then pass `last` instead"
+        )
     bundle = Bundle(path)
     if problem := bundle.integrity_problem:
         warn(f"warning: {path}: {problem}")

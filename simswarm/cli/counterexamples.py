@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, OnText
     from simswarm.runner.results.run import Run
 
+HEADER_START = "Found by simswarm"
+"""The start of the first comment in each counterexample file, by which `shrink` recognizes it."""
+
 
 @contextmanager
 def track_shrinking_progress(path: Path) -> Iterator[OnText]:
@@ -28,7 +31,7 @@ def track_shrinking_progress(path: Path) -> Iterator[OnText]:
 
     def save(text: str, runs: int) -> None:
         with OptionalOutput("the counterexample"):
-            write_file(path, text)
+            write_file(path, f"# {HEADER_START}; shrinking has not finished.\n{text}")
         entries = text.count("\n- ") + text.count("\n  - ")
         remaining = plural(entries, "list entry", "list entries")
         show(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")
@@ -42,8 +45,7 @@ def format_header_comment(counterexample: Counterexample, name: str) -> str:
     from simswarm import __version__
 
     lines = [
-        f"Found by simswarm {__version__} at seed {counterexample.seed}: "
-        f"{counterexample.invariant}.",
+        f"{HEADER_START} {__version__} at seed {counterexample.seed}: {counterexample.invariant}.",
         f"Reproduce: simswarm run {name}   (exit code 1)",
     ]
     if counterexample.necessary:

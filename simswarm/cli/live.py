@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
 import typer
 
-from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, handle_errors
+from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, handle_errors, print_failure
 from simswarm.cli.help import Command
 from simswarm.cli.run import (
     FILE,
@@ -130,7 +130,9 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
         except ScenarioError:
             raise
         except SimswarmError as error:
-            warn(*split_message(f"refused: {error.message}"))
+            message = f"refused: {error.message}"
+            warn(*split_message(message))
+            print_failure(LIVE, message)
             raise typer.Exit(LIVE) from None
 
     return run
@@ -422,19 +424,22 @@ def down(
     from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
-    failed = [
-        swarm
+    errors = [
+        f"{swarm}: {error}"
         for swarm in names
-        if not _tear_down_swarm(_get_state_directory(swarm, dir), keep=keep)
+        if (error := _tear_down_swarm(_get_state_directory(swarm, dir), keep=keep))
     ]
     if os.environ.get("SIMSWARM_LIVE_HOST", "-") == os.environ.get("DOCKER_HOST"):
         print_status("next      unset DOCKER_HOST SIMSWARM_LIVE_HOST")
-    if failed:
+    if errors:
+        print_failure(LIVE, "\n".join(errors))
         raise typer.Exit(LIVE)
+    if state.format != "text":
+        print_json({"stopped": names})
 
 
-def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> bool:
-    """Tear down one swarm and print the outcome. Return False if the cleanup may be incomplete."""
+def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> str | None:
+    """Tear down one swarm and print the outcome. Return the reason if anything may be left."""
     from simswarm.live.supervisor.takedown import take_down
     from simswarm.swarm.base.errors import FailedPrecondition, NotFound
     from simswarm.swarm.base.words import plural
@@ -443,12 +448,13 @@ def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> bool:
         ended = take_down(folder, keep=keep)
     except (FailedPrecondition, NotFound) as error:
         warn(*split_message(f"refused: {error.message}"))
-        return False
+        return error.message
     processes = f"{ended.processes} {'process' if ended.processes == 1 else 'processes'}"
-    put(f"{folder.name}: {processes} and {plural(ended.containers, 'container')} ended")
+    containers = plural(ended.containers, "container")
+    print_text(f"{folder.name}: {processes} and {containers} ended", wrap=False)
     if ended.warning:
         print_status(f"not finished: {ended.warning}", style="bold red")
-    return not ended.warning
+    return ended.warning or None
 
 
 @app.command("watch", cls=Command)
@@ -457,16 +463,19 @@ def watch(
     name: NAME = "default",
     dir: FOLDER = None,
     kind: Annotated[
-        str,
+        list[str] | None,
         typer.Option(
             metavar="GLOB",
-            help="Print only records whose kind matches this pattern, such as 'task.*'.",
+            help="Print only records whose kind matches this pattern, such as 'task.*'. "
+            "Repeatable.",
         ),
-    ] = "*",
+    ] = None,
     node: Annotated[
-        str,
-        typer.Option(metavar="GLOB", help="Print only records of nodes that match this pattern."),
-    ] = "*",
+        list[str] | None,
+        typer.Option(
+            metavar="GLOB", help="Print only records of nodes that match this pattern. Repeatable."
+        ),
+    ] = None,
     for_: Annotated[
         str | None,
         typer.Option("--for", metavar="DURATION", help="Stop after this duration, such as 30s."),
@@ -482,7 +491,7 @@ def watch(
 
     folder = _get_state_directory(name, dir)
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
-    world.observers.append(_TraceRecordPrinter(kind, node))
+    world.observers.append(_TraceRecordPrinter(kind or ["*"], node or ["*"]))
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:
@@ -498,14 +507,15 @@ def watch(
 class _TraceRecordPrinter:
     """Prints the trace records that match the `--kind` and `--node` filters."""
 
-    def __init__(self, kind: str, node: str) -> None:
-        self._kind, self._node = kind, node
+    def __init__(self, kinds: list[str], nodes: list[str]) -> None:
+        self._kinds, self._nodes = kinds, nodes
 
     def on_record(self, record: Any) -> None:
         """Print a new trace record if it matches the filters."""
         from fnmatch import fnmatchcase
 
-        if fnmatchcase(record.kind, self._kind) and fnmatchcase(record.node, self._node):
+        has_kind = any(fnmatchcase(record.kind, pattern) for pattern in self._kinds)
+        if has_kind and any(fnmatchcase(record.node, pattern) for pattern in self._nodes):
             put(record.line().decode())
         if state.is_stdout_closed:
             raise typer.Exit
@@ -596,10 +606,9 @@ def _exit_if_unsupported(problems: list[Problem]) -> None:
     for problem in problems:
         print_status(*problem.text().splitlines())
     if refused:
-        print_status(
-            f"refused: {plural(len(refused), 'part')} of this scenario can't be run live",
-            style="bold red",
-        )
+        message = f"refused: {plural(len(refused), 'part')} of this scenario can't be run live"
+        print_status(message, style="bold red")
+        print_failure(LIVE, message, problems)
         raise typer.Exit(LIVE)
 
 

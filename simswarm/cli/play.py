@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import signal
 import sys
 import threading
 import webbrowser
@@ -18,7 +19,6 @@ from simswarm.cli.exits import (
     USAGE,
     InvalidUsage,
     handle_errors,
-    interrupt_on_sigterm,
     refuse_options,
 )
 from simswarm.cli.serve import SEED
@@ -111,7 +111,7 @@ def play(
     if terminal:
         _run_terminal(playground, opening_lesson, is_script=is_script)
     else:
-        with suppress(KeyboardInterrupt), interrupt_on_sigterm():
+        with suppress(KeyboardInterrupt, asyncio.CancelledError):
             asyncio.run(_serve_page(playground, opening_lesson, port or 0))
 
 
@@ -179,6 +179,10 @@ async def _serve_page(playground: Playground, lesson: Lesson | None, port: int) 
     from simswarm.play.playground import DIFFERENT_RUN_WARNING
     from simswarm.play.web.server import serve_page
 
+    # An exception from a signal handler could end up in a request, where the server swallows it.
+    task = asyncio.current_task()
+    if task is not None and threading.current_thread() is threading.main_thread():
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     async with playground:
         if playground.differs_from_recording:
             warn(DIFFERENT_RUN_WARNING)

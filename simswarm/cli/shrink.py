@@ -13,7 +13,7 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, handle_errors
 from simswarm.cli.state import print_json, print_status, put, state
-from simswarm.files.userfiles import check_writable, refuse_overwriting_inputs
+from simswarm.files.userfiles import check_writable, open_file, protecting_inputs
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -57,10 +57,8 @@ def shrink(
 
     opened = open_bundle(bundle)
     if out is not None:
-        # The bundle has a copy of the scenario, but not the user's comments and layout.
-        if source := opened.meta.get("file"):
-            refuse_overwriting_inputs(out, inputs=[Path(str(source))])
         check_writable(out)
+        _refuse_overwriting_user_file(out, opened)
     # Bundles of different scenarios may have the same name, as those of two sweeps do.
     path = out or SHRUNK / f"{opened.path.stem}-{compute_short_id({'scenario': opened.lock})}.yaml"
     scenario = load_locked(opened.lock)
@@ -93,6 +91,30 @@ def shrink(
     elif out is not None:
         raise InvalidUsage(f"the scenario was printed, but not saved as {out}")
     raise typer.Exit(OK)
+
+
+def _refuse_overwriting_user_file(out: Path, opened: Bundle) -> None:
+    """Refuse an output file that has content, unless it is an earlier counterexample.
+
+    A bundle doesn't record the directory in which its run was started, so the run's input files
+    can't be recognized by their paths.
+    """
+    from simswarm.cli.counterexamples import HEADER_START
+
+    if not out.is_file() or out.stat().st_size == 0:
+        return
+    header = f"# {HEADER_START}".encode()
+    # The nested block keeps this read from making `out` a protected input of the command.
+    with protecting_inputs(), open_file(out) as file:
+        is_counterexample = file.read(len(header)) == header
+    # The run's scenario may itself be a counterexample, which the user has edited.
+    if out.name == Path(str(opened.meta.get("file"))).name:
+        reason = "it has the name of the run's scenario"
+    elif not is_counterexample:
+        reason = "it was not written by shrink"
+    else:
+        return
+    raise InvalidUsage(f"refusing to overwrite {out}: {reason}; remove it, or choose another --out")
 
 
 def _shrink_raft_run(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:

@@ -10,7 +10,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, InvalidUsage, handle_errors, refuse_options
+from simswarm.cli.exits import (
+    NOT_DETERMINISTIC,
+    InvalidUsage,
+    handle_errors,
+    print_failure,
+    refuse_options,
+)
 from simswarm.cli.run import parse_duration_option
 from simswarm.cli.state import print_detail, print_json, print_json_stream, put, state, warn
 from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
@@ -29,7 +35,10 @@ KIND = Annotated[
     ),
 ]
 
-NODE = Annotated[str | None, typer.Option(metavar="NAME", help="Print only records of this node.")]
+NODE = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME", help="Print only records of this node. Repeatable."),
+]
 
 SINCE = Annotated[
     str | None,
@@ -68,11 +77,11 @@ def trace(
         simswarm trace last --tla spec
     """
     if tla is not None:
-        filters = {"--kind": bool(kind), "--node": node, "--since": since}
+        filters = {"--kind": bool(kind), "--node": bool(node), "--since": since}
         refuse_options("--tla needs all Raft events from the start of the run", filters)
         _export_tla(bundle, tla, until)
         return
-    patterns = kind or []
+    patterns, nodes = kind or [], node or []
     for pattern in patterns:
         _check_kind(pattern)
     opened = open_bundle(bundle)
@@ -80,12 +89,12 @@ def trace(
     last = None if until is None else _parse_time(until, "--until")
     if first is not None and last is not None and first > last:
         raise InvalidUsage(f"--since {since} is later than --until {until}")
-    if node is not None:
-        _check_node(node, opened)
+    for name in nodes:
+        _check_node(name, opened)
     matches = (
         (line, record)
         for line, record in opened.iter_raw_records()
-        if _passes_filters(record, patterns, node, first, last)
+        if _passes_filters(record, patterns, nodes, first, last)
     )
     if state.format == "json":
         for _ in opened.iter_raw_records():
@@ -117,7 +126,9 @@ def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
     end = None if until is None else parse_duration_option(until, "--until")
     replayed = record_raft_events(load_locked(opened.lock), end)
     if until is None and replayed.digest != opened.result.get("digest"):
-        warn("the run could not be reproduced: simswarm replay --verify shows where it differs")
+        message = "the run could not be reproduced: simswarm replay --verify shows where it differs"
+        warn(message)
+        print_failure(NOT_DETERMINISTIC, message)
         raise typer.Exit(NOT_DETERMINISTIC)
     count = len(replayed.events)
     note = f"{opened.path.name}: {count} Raft events"
@@ -159,13 +170,13 @@ def _parse_time(text: str, flag: str) -> float:
 def _passes_filters(
     record: dict[str, Any],
     patterns: list[str],
-    node: str | None,
+    nodes: list[str],
     first: float | None,
     last: float | None,
 ) -> bool:
     return (
         (not patterns or any(fnmatchcase(record["kind"], pattern) for pattern in patterns))
-        and (node is None or record["node"] == node)
+        and (not nodes or record["node"] in nodes)
         and (first is None or record["t"] >= first)
         and (last is None or record["t"] <= last)
     )

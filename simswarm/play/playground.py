@@ -84,11 +84,7 @@ def load_start_scenario(
         end = runner.end
     require_end_within_limit(end, MAX_START_TIME, "set an earlier `until`")
     # Expectations describe the original run; they would fail the replay of a changed session.
-    changes: dict[str, object] = {"until": end, "expect": (), "sweep": None}
-    if scenario.x_inference_limit is None:
-        # A replay must not infer calls or proxies from commands that the session hasn't seen yet.
-        changes["x_inference_limit"] = len(scenario.events)
-    return scenario.model_copy(update=changes)
+    return scenario.model_copy(update={"until": end, "expect": (), "sweep": None})
 
 
 class Playground:

@@ -12,7 +12,7 @@ Events are scheduled in `timeline.py`. Docker commands are implemented in `docke
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, assert_never
 
@@ -29,6 +29,7 @@ from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import convert_link_fault
 from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import EventLog, Firing
+from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import (
@@ -75,6 +76,7 @@ class EventExecutor:
         view: ClusterView,
         clients: Clients,
         requests: SingleRequests,
+        image_steps: ImageSteps,
         scenario: Scenario,
         entropy: Entropy,
     ) -> None:
@@ -88,6 +90,7 @@ class EventExecutor:
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
         self._images = ImageEventHandler(world, scenario)
+        self._image_steps = image_steps
         self._registry = build_digest_lookup(world, scenario)
         self._number = 0
         """The index of the current event in the file."""
@@ -119,7 +122,12 @@ class EventExecutor:
             raise InvalidSpec(f"'{key}' is supported only in a Raft-only hunt, not in a full swarm")
         self._number, self._firing = number, Firing()
         self._firings[number] = self._firings.get(number, 0) + 1
+        if event.action.properties.is_fault or (event.registry and event.registry.down):
+            self._firing.fault_began = self._world.t
         done = self._dispatch_action(event, event.action)
+        # A crash has an effect even if the node is restarted at once.
+        if event.undo_after == 0 and event.crash is None and not self._firing.missed:
+            self._firing.missed = f"'for: 0s' reverts the {event.verb} event as soon as it fires"
         if self._firing.missed and not event.may_fail:
             self.failures.setdefault(number, self._firing.missed)
         self.log.add(number, event, self._firing)
@@ -710,8 +718,27 @@ class EventExecutor:
             f"image {' '.join(action.images)}",
             self._describe_unaffected_containers(action),
         )
-        self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
-        return UndoAction(end=self._images.change(action))
+        before = self._count_image_uses(action)
+        self._firing.pending = partial(self._describe_unused_change, action, before)
+        return UndoAction(end=self._images.change(action), waiting=self._firing)
+
+    def _count_image_uses(self, action: actions.ChangeImages) -> dict[str, int]:
+        return {
+            name: self._image_steps.count_uses(name, change.model_fields_set)
+            for name, change in action.images.items()
+        }
+
+    def _describe_unused_change(
+        self, action: actions.ChangeImages, before: Mapping[str, int]
+    ) -> str:
+        """Describe the first image whose changed settings were not used since the event fired."""
+        for name, count in self._count_image_uses(action).items():
+            if count == before[name]:
+                return self._describe_unused_image([name]) or (
+                    f"no task used the changed settings of '{name}': "
+                    "they apply only to containers that start while the change lasts"
+                )
+        return ""
 
     def _describe_unused_image(self, names: Sequence[str]) -> str:
         """Describe the first image that neither the scenario nor the run so far has used."""

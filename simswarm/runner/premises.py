@@ -39,7 +39,7 @@ class UnmetPremise(NamedTuple):
     """
 
     name: str
-    cause: Cause | Literal["gossip"]
+    cause: Cause | Literal["gossip", "assumption"]
     message: str
     event: int | None = None
     line: int = 0

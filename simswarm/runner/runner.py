@@ -40,6 +40,10 @@ from simswarm.runner.bootstrap import (
     build_world,
 )
 from simswarm.runner.client import ClientRequest
+from simswarm.runner.doubtful_assumptions import (
+    describe_hidden_inference,
+    find_doubtful_assumptions,
+)
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
 from simswarm.runner.images import build_digest_lookup
@@ -239,6 +243,8 @@ class ScenarioRunner:
             )
         self.end: Instant = 0
         """The simulated time so far."""
+        self._timeline_end: Instant | None = None
+        """The end of the scenario, before any wait for requests; None until the run has ended."""
         self.expectations: list[ExpectationResult] = []
         self.views: list[Json] = []
         self._next_view: Instant | None = 0 if views else None
@@ -420,6 +426,7 @@ class ScenarioRunner:
         """
         self.play_to_end(progress)
         end, expectations = self.end, self.simulation.expectations
+        self._timeline_end = end
         outcome = None if self.begin_failure else self.simulation.outcome
         if outcome is None and not expectations.is_awaiting_requests(end):
             return
@@ -552,6 +559,8 @@ class ScenarioRunner:
 
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
+        if self._timeline_end is None:
+            self._timeline_end = self.end
         self.simulation.view.now = self.end
         self.simulation.traffic.finish()
         if self.begin_failure:
@@ -582,7 +591,7 @@ class ScenarioRunner:
                 self.assumptions(), self.scenario, self.get_usage()
             ),
             failed_events=frozenset(
-                failure.number for failure in self.simulation.find_failed_events()
+                failure.number for failure in self.simulation.find_failed_events(self._timeline_end)
             ),
         )
 
@@ -591,7 +600,8 @@ class ScenarioRunner:
         if self.begin_failure:
             return []
         simulation = self.simulation
-        failures, checkers = simulation.find_failed_events(), simulation.expectations.checkers
+        failures = simulation.find_failed_events(self._timeline_end)
+        checkers = simulation.expectations.checkers
         unmet = list(find_unintended_failures(failures, self.scenario, checkers, self.world.trace))
         if self.scenario.nemesis is not None and simulation.view.event_times.began is None:
             unmet.append(
@@ -600,7 +610,15 @@ class ScenarioRunner:
         if self._unsettled_gossip is not None:
             message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
             unmet.append(UnmetPremise("gossip", "gossip", f"{message}: {self._unsettled_gossip}"))
+        if self._has_checks:
+            reached = self.get_usage().reached
+            unmet += find_doubtful_assumptions(self.scenario, simulation.inferred, reached)
         return unmet
+
+    @property
+    def _has_checks(self) -> bool:
+        """True if the verdict depends on more than the invariants."""
+        return bool(self.scenario.expect or self.scenario.x_outcome)
 
     def get_usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
@@ -676,6 +694,10 @@ class ScenarioRunner:
             event = unfired.event
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             warnings.append(f"line {event.line}: {name} never fired")
+        if not self._has_checks:
+            inferred, reached = self.simulation.inferred, self.get_usage().reached
+            if hidden := describe_hidden_inference(self.scenario, inferred, reached):
+                warnings.append(hidden)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += format_leak_notes(self.world)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)

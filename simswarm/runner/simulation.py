@@ -33,6 +33,7 @@ from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import FailedEvent
+from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
@@ -80,6 +81,7 @@ class Simulation:
         self._uses_time = depends_on_time(scenario)
         self._next_wakeup: Instant | None = None
         self._injections = 0
+        self._image_steps = ImageSteps()
         self._monitor = Monitor(self._uptime, self._on_violation) if checks_invariants else None
         commits = self._monitor.commits if self._monitor else CommitTracker()
         self._observer = self._monitor or commits
@@ -99,7 +101,9 @@ class Simulation:
         names = list_flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         requests = SingleRequests(self.traffic.servers, view)
-        self.actions = EventExecutor(world, view, self.clients, requests, scenario, entropy)
+        self.actions = EventExecutor(
+            world, view, self.clients, requests, self._image_steps, scenario, entropy
+        )
         self.actions.patches.describe_stale_routes = self.describe_stale_routes
         self.timeline = Timeline(
             scenario.events,
@@ -190,9 +194,12 @@ class Simulation:
         self._next_wakeup = None
         self._schedule_wakeup()
 
-    def find_failed_events(self) -> list[FailedEvent]:
-        """Return the events that have not taken effect so far, intended or not, in file order."""
-        failures = [*self.actions.log.find_failures(), *self.timeline.find_unfired_events()]
+    def find_failed_events(self, end: Instant | None = None) -> list[FailedEvent]:
+        """Return the events that have not taken effect so far, intended or not, in file order.
+
+        If the run ends at the time `end`, a fault that begins only then has no effect either.
+        """
+        failures = [*self.actions.log.find_failures(end), *self.timeline.find_unfired_events()]
         return sorted(failures, key=lambda failure: failure.number)
 
     def describe_stale_routes(self) -> str:
@@ -234,6 +241,7 @@ class Simulation:
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
+        self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
             self.view.data.on_container_start(record)
         elif record.kind == "engine.listen":

@@ -78,7 +78,7 @@ class SingleRequests:
         ]
         over_tcp = [(name, port) for name, port in publishers if port.protocol == "tcp"]
         if publishers and not over_tcp:
-            # The routing tables ignore protocols; a request for port 0 is refused.
+            # Name the service in the refusal; a request for port 0 is always refused.
             return Request(publishers[0][0], "host", 0, (), entry)
         for name, port in over_tcp:
             if port.mode == "host" and name in local_services:

@@ -26,6 +26,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Service
+from simswarm.swarm.model.specs import list_tcp_ports
 from simswarm.worlds.sim.traffic.balancer import Balancer, Checks
 from simswarm.worlds.sim.traffic.client import SimulatedClient
 from simswarm.worlds.sim.traffic.exchange import ConnectionPool
@@ -447,7 +448,7 @@ def _get_service_networks(service: Service) -> tuple[str, ...]:
 
 def infer_container_port(service: Service) -> int:
     """Return the port on which a service's containers are assumed to listen."""
-    ports = () if service.endpoint is None else service.endpoint.ports
+    ports = () if service.endpoint is None else list_tcp_ports(service.endpoint.ports)
     return ports[0].target if ports else HTTP_PORT
 
 
@@ -455,7 +456,7 @@ def _get_request_port(flow: Flow, service: Service) -> int:
     """Return the port of a flow's requests; 0 if the service doesn't publish it."""
     if flow.via not in BY_PORT:
         return flow.port or infer_container_port(service)
-    ports = () if service.endpoint is None else service.endpoint.ports
+    ports = () if service.endpoint is None else list_tcp_ports(service.endpoint.ports)
     published = [port.published or port.target for port in ports if port.mode == flow.via]
     if flow.port is None:
         return next(iter(published), 0)

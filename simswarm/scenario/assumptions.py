@@ -7,6 +7,8 @@ from collections.abc import Iterable
 
 from simswarm.swarm.base.values import Value
 
+ARP_CACHE = "model.arp_cache"
+"""The key of the assumption that a node's containers share an ARP cache. No setting changes it."""
 MAX_SUBJECTS = 6
 """The maximum number of additional images, services, flows or nodes named in one line of the
 assumptions report.

@@ -93,7 +93,7 @@ def _format_line(text: str, comment: str = "") -> str:
 def list_entry_flows(services: Services) -> Iterator[dict[str, Any]]:
     """Yield a flow for each service that clients can reach, on its own port or through a proxy."""
     for service in services:
-        ports = [port for port in service.ports if port.protocol == "tcp"]
+        ports = service.tcp_ports
         if not ports or service.is_job or service.spec.mode == Replicated(0):
             continue
         via = {} if any(port.mode == "ingress" for port in ports) else {"via": "host"}

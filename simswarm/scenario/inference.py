@@ -246,7 +246,7 @@ class _ApplicationInferrer:
             return flow
         self._backends.setdefault(proxy.name, []).extend(targets)
         via = flow.via
-        if via == "ingress" and {port.mode for port in proxy.ports} == {"host"}:
+        if via == "ingress" and {port.mode for port in proxy.tcp_ports} == {"host"}:
             via = "host"
             reason = f"{proxy.name} publishes its ports in host mode"
             self._assumptions.append(Assumption(f"{path}.via", via, reason))
@@ -255,19 +255,19 @@ class _ApplicationInferrer:
     def _infer_proxy(
         self, flow: Flow, targets: Sequence[KnownService], path: str
     ) -> KnownService | None:
-        if not flow.is_from_outside or any(target.ports for target in targets):
+        if not flow.is_from_outside or any(target.tcp_ports for target in targets):
             return None
         candidates = [
             (proxy, target, label)
             for proxy in self._services
             for target in targets
-            if proxy.ports and (label := proxies.find_routing_label(proxy, target))
+            if proxy.tcp_ports and (label := proxies.find_routing_label(proxy, target))
         ]
         if not candidates:
             return None
 
         def rank_candidate(proxy: KnownService, target: KnownService) -> tuple[bool, bool]:
-            has_port = flow.port in (None, *(port.published for port in proxy.ports))
+            has_port = flow.port in (None, *(port.published for port in proxy.tcp_ports))
             return not has_port, not proxy.shares_network(target)
 
         proxy, target, label = min(candidates, key=lambda candidate: rank_candidate(*candidate[:2]))

@@ -14,16 +14,13 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
+from simswarm.scenario.custom_databases import recognize_by_mount, recognize_by_variables
 from simswarm.scenario.data_locations import Location, is_inside, locate_directory, locate_mount
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.mount_contents import Content, classify_mount
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.model.specs import ContainerSpec
-from simswarm.worlds.sim.machine.known_images import (
-    KnownImage,
-    find_known_versions,
-    load_known_images,
-)
+from simswarm.swarm.model.specs import ContainerSpec, Mount
+from simswarm.worlds.sim.machine.known_images import KnownImage, find_known_versions
 
 _AUXILIARY = re.compile(
     r"^/(etc|var/log|docker-entrypoint)|\.[a-z]{2,4}$"
@@ -165,21 +162,31 @@ def _choose_image_facts(
         and locate_directory(version.data[0], container.mounts, version.volumes, ()).mount
     ]
     image = (fitting or versions)[-1]
-    if image == KnownImage() and re.search("(^|[_-])(db|database)$", service):
-        image = _recognize_custom_database(container)
+    if image == KnownImage():
+        image = _recognize_custom_database(service, container, scenario)
     pattern = image.external_database
     if pattern and any(re.match(pattern, variable) for variable in container.env):
         image = replace(image, exclusive=False)
     return image if scenario is None else scenario.image(container.image).override(image)
 
 
-def _recognize_custom_database(container: ContainerSpec) -> KnownImage:
-    """Return the facts about the database that a container's variables set up, without paths."""
-    for entry in load_known_images():
-        prefix = entry.variable_prefix
-        if prefix and any(variable.startswith(prefix) for variable in container.env):
-            return replace(entry, data=(), volumes=())
-    return KnownImage()
+def _recognize_custom_database(
+    service: str, container: ContainerSpec, scenario: Scenario | None
+) -> KnownImage:
+    """Return the facts about the database that an unknown image seems to contain, if any."""
+    if image := recognize_by_variables(service, container):
+        return image
+    image = recognize_by_mount(service, container, _list_database_mounts(scenario))
+    return image if image and _runs_server(image, container) else KnownImage()
+
+
+def _list_database_mounts(scenario: Scenario | None) -> Iterator[Mount]:
+    """Yield the mounts of the servers that have a well-known database image."""
+    for spec in () if scenario is None else scenario.services:
+        container = spec.task.container
+        image = find_known_versions(container.image)[-1]
+        if image.holds == "database" and _runs_server(image, container):
+            yield from container.mounts
 
 
 def _join_command(container: ContainerSpec) -> str:

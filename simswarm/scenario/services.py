@@ -26,7 +26,7 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
-from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec
+from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec, list_tcp_ports
 
 _NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
 """Networks on which Swarm resolves no names."""
@@ -74,6 +74,11 @@ class KnownService:
         return [
             port for version in self.versions if version.endpoint for port in version.endpoint.ports
         ]
+
+    @property
+    def tcp_ports(self) -> list[Port]:
+        """The ports that any version publishes and that can accept requests."""
+        return list_tcp_ports(self.ports)
 
     @property
     def is_job(self) -> bool:

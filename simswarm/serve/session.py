@@ -480,10 +480,9 @@ class Session:
     def recording(self) -> str:
         """Return the session so far as the text of a scenario file.
 
-        Events that have failed or have not fired yet are marked `may_fail`, so that the replay can
-        pass.
+        Events that have not taken effect yet are marked `may_fail`, so that the replay can pass.
         """
-        failures = self.runner.simulation.find_failed_events()
+        failures = self.runner.simulation.find_failed_events(self.now)
         return self._serialize_scenario(
             {
                 failure.number: failure.event.model_copy(update={"may_fail": True})
@@ -493,6 +492,10 @@ class Session:
 
     def _serialize_scenario(self, replacements: Mapping[int, Event]) -> str:
         scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
+        if scenario.x_inference_limit is None:
+            # A replay must not infer calls or proxies from injected events: the session didn't.
+            limit = len(self.runner.scenario.events)
+            scenario = scenario.model_copy(update={"x_inference_limit": limit})
         unused = scenario.origin.unused_variables.keys() - self._used_variables
         scenario = exclude_unused_variables(scenario, unused)
         head = format_scenario(scenario, "A recorded session. Replay it with `simswarm run`.")

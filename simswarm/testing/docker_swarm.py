@@ -355,7 +355,14 @@ class DockerSwarm:
         unmet = runner.find_unmet_premises()
         if runner.scenario.expect:
             run = self._replay_session()
-            unmet = run.unmet_premises
+            # A test may end right after it has injected a fault, and check the effect itself.
+            failed = {failure.number for failure in runner.simulation.find_failed_events()}
+            injected = range(len(runner.scenario.events), self._session.event_count)
+            unmet = [
+                premise
+                for premise in run.unmet_premises
+                if premise.event not in injected or premise.event in failed
+            ]
             for result in run.expectations:
                 if result.verdict != "pass":
                     verdict = "failed" if result.verdict == "fail" else "is undecided"

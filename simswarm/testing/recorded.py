@@ -205,15 +205,17 @@ class RecordedCluster(Cluster):
             parts["stack"] = os.path.relpath(self._stack, beside or Path())
         elif self._stack is not None:
             parts["stack"] = dict(self._stack)
+        until = self._runner.world.t // MICROSECOND * MICROSECOND
         if self.events:
-            failed = {failure.number for failure in self._runner.simulation.find_failed_events()}
+            failures = self._runner.simulation.find_failed_events(until)
+            failed = {failure.number for failure in failures}
             parts["events"] = [
                 {**event, "may_fail": True} if number in failed else event
                 for number, event in enumerate(self.events)
             ]
         if expect:
             parts["expect"] = expect
-        parts["until"] = format_duration(self._runner.world.t // MICROSECOND * MICROSECOND)
+        parts["until"] = format_duration(until)
         comments = (f"# warning: {warning!r}\n" for warning in self.file_warnings)
         return "".join(comments) + format_scenario_data(parts)
 

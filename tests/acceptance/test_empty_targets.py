@@ -81,7 +81,7 @@ def test_changes_of_an_image_that_overlap_are_each_undone():
 
 
 def test_an_image_that_is_changed_again_and_again_with_overlap_breaks_nothing():
-    run = played("{every: 3s, image: {i:1: {start: fail}}, for: 5s}")
+    run = played("{every: 3s, image: {i:1: {start: fail}}, for: 5s}", "{at: 5s, scale: {web: 3}}")
     assert run.verdict == "pass"
 
 

@@ -136,7 +136,8 @@ def test_a_service_that_cannot_run_on_assumed_nodes_is_not_passed(capsys):
     Path("stack.yml").write_text(DB.replace("    volumes", placement))
     code, said = answer(capsys, "audit", "stack.yml", "-j", "1")
     assert (code, said["findings"]) == (3, [])
-    assert "describe your nodes with --on" in said["unchecked"][0]
+    assert "stack.yml:5: no node can ever satisfy 'node.role == nobody'" in said["unchecked"][0]
+    assert said["verdict"] == "undecided"
 
 
 @pytest.mark.parametrize("target", ["stack.yml", "on.yaml", "mine.yml"])

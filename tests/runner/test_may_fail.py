@@ -147,6 +147,7 @@ def test_an_image_counts_as_used_if_a_later_command_uses_it():
     cluster.act(image={"web:1": {"start": "1s"}})
     assert "may_fail" in cluster.scenario()
     cluster.docker("service create --detach --name web web:1")
+    cluster.advance("4s")
     assert "may_fail" not in cluster.scenario()
 
 

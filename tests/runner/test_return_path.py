@@ -7,7 +7,10 @@ from typing import Any
 
 import pytest
 
+from simswarm.cli.assumptions import format_assumptions
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.scenario.assumptions import ARP_CACHE, Assumption
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
@@ -18,8 +21,8 @@ NO_WAY_BACK = "w1 doesn't know the way back to w2"
 CLIENT = {"entry": None, "balancer": None, "from": "w2", "timeout": "1s"}
 
 
-def run_with_gap(via: str, events: list[dict[str, Any]]) -> set[str]:
-    """Run a client on w2 against `web` on w1, and return the causes of the failures.
+def run_with_gap(via: str, events: list[dict[str, Any]]) -> Run:
+    """Run a client on w2 against `web` on w1.
 
     After 3 s, the peer table of w1 has no entries. `local` runs on w2, which gives
     that node a load balancer.
@@ -33,16 +36,16 @@ def run_with_gap(via: str, events: list[dict[str, Any]]) -> set[str]:
     for overlay in tables.overlays.values():
         overlay.reachable.clear()
     runner.advance(15 * SECOND)
-    return causes(runner.finish())
+    return runner.finish()
 
 
 @pytest.mark.parametrize("via", ["dnsrr", "vip"])
 def test_a_client_still_gets_responses_after_its_node_has_lost_its_last_task(via):
-    assert run_with_gap(via, [{"at": "4s", "scale": {"local": 0}}]) == set()
+    assert causes(run_with_gap(via, [{"at": "4s", "scale": {"local": 0}}])) == set()
 
 
 def test_a_new_task_responds_to_a_caller_that_its_node_has_served():
-    assert NO_WAY_BACK not in run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}])
+    assert NO_WAY_BACK not in causes(run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}]))
 
 
 def test_the_arp_cache_ends_with_the_last_container_of_the_node():
@@ -68,3 +71,21 @@ def test_the_arp_cache_ends_with_the_last_container_of_the_node():
 def test_a_worker_that_was_cut_off_loses_no_requests_after_the_heal(seed):
     done = play(load_scenario(AFTER_A_HEAL, {"until": "70s"}, runnable=True), seed=seed)
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
+
+
+def list_arp_assumptions(done: Run) -> list[Assumption]:
+    return [assumption for assumption in done.assumptions if assumption.key == ARP_CACHE]
+
+
+@pytest.mark.slow
+def test_a_response_through_the_arp_entry_of_another_task_is_an_assumption():
+    done = run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}])
+    (assumption,) = list_arp_assumptions(done)
+    assert "web" in assumption.reason
+    (summary,) = format_assumptions(done.assumptions, verbose=False)
+    assert summary.startswith("assumed: a shared ARP cache (optimistic), ")
+
+
+@pytest.mark.slow
+def test_a_response_through_the_own_arp_entry_of_a_task_is_no_assumption():
+    assert list_arp_assumptions(run_with_gap("vip", [])) == []

@@ -111,6 +111,14 @@ def test_a_scenario_is_served_from_a_short_path_that_is_removed(tmp_path, monkey
     assert not Path(swarm.docker_host.removeprefix("unix://")).parent.exists()
 
 
+def test_a_test_with_expectations_may_end_right_after_injecting_a_fault(tmp_path):
+    (file := tmp_path / "a.yaml").write_text("simswarm: 1\nexpect: [{at_end: time > 0}]\n")
+    with DockerSwarm(file, speed=0, managers=1, workers=1) as swarm:
+        swarm.advance("1s")
+        swarm.inject({"crash": "w1"})
+        assert swarm.problems() == []
+
+
 def test_the_end_of_a_with_block_reports_problems():
     with pytest.raises(AssertionError, match="no request has triggered"), DockerSwarm() as swarm:
         swarm.fail("error")

@@ -57,7 +57,7 @@ def compare(case: Case, real: Sequence[Run], simulated: Sequence[Run]) -> list[R
 def shown(values: Counter[str]) -> str:
     """Return the values with their shares if they vary."""
     if len(values) <= 1:
-        return next(iter(values), "never")
+        return next(iter(values), "not seen")
     return "; ".join(f"{100 * values[v] / values.total():.0f} % {v}" for v in sorted(values))
 
 

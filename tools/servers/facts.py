@@ -51,7 +51,7 @@ def _agree(case: Case, real: Sequence[str | float], simulated: Sequence[str | fl
 def shown(values: Sequence[str | float]) -> str:
     """Return words with their counts if they vary, or a median with its range."""
     if not values:
-        return "never"
+        return "not seen"
     if isinstance(values[0], str):
         counts = Counter(values)
         varying = (f"{words} ({count} of {len(values)})" for words, count in counts.most_common())

@@ -9,8 +9,8 @@ Each part imports only from those below it:
     api.py           `simswarm.audit`
     auditor.py       runs the steps of an audit; start reading here
     output/          text, HTML, CI results, the override file
-    summary.py       groups the findings, and decides the verdict
-    report.py        the result and its JSON; assumptions.py lists what it rests on
+    summary.py       groups the findings by cause
+    report.py        the result, its verdict and its JSON; assumptions.py lists what it rests on
     comparison.py    which findings are new since an older version (`--against`)
     fixes/           proposes changes, and tests them
     rounds.py        runs the experiments on one version of a stack

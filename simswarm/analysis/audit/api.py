@@ -9,13 +9,8 @@ from pathlib import Path
 from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.inputs.inspected_images import add_inspected_images
 from simswarm.analysis.audit.inputs.options import InputOptions
-from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.inputs.stack_selection import (
-    Stacks,
-    list_stack_arguments,
-    select_old_stacks,
-    select_stacks,
-)
+from simswarm.analysis.audit.inputs.stack_selection import Stacks, list_stack_arguments
+from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.report import Report
 from simswarm.runner.executor import create_process_pool
 from simswarm.scenario.text.settings import FlagValue
@@ -38,9 +33,9 @@ def audit(
     releases. They run in parallel, and no file is written.
 
     Args:
-        source: The path of a stack file, a list of stack files to merge, or the path of a scenario.
-            For several stacks on one swarm, a directory, or a mapping from the name of each stack
-            to its file or files. Their services are then named `STACK_service`.
+        source: The path of a stack file, stack files to merge (a list, or `"a.yml,b.yml"`), or the
+            path of a scenario. For several stacks on one swarm, a directory, or a mapping from the
+            name of each stack to its file or files. Their services are then named `STACK_service`.
         on: The path of a scenario that describes the cluster, images, applications and traffic. By
             default, a cluster that fits the stack is assumed.
         nodes: The number of nodes, if no scenario describes the cluster. One or two nodes have one
@@ -57,8 +52,10 @@ def audit(
     Returns:
         The report. Its `findings` are sorted by severity, worst first; each has `severity`
         (`"data"`, `"outage"` or `"blip"`), `check`, `service`, `message` and `cause`. `assumptions`
-        lists what the audit assumed, and `unchecked` what it could not check. `to_json()` returns a
-        dictionary with the keys `findings`, `assumptions`, `unchecked`, `interrupted` and `runs`.
+        lists what the audit assumed, and `unchecked` what it could not check.
+        `decide_verdict(fail_on="outage", strict=False)` returns `"pass"`, `"fail"` or
+        `"undecided"`. `to_json()` returns a dictionary with the keys `verdict`, `findings`,
+        `assumptions`, `unchecked`, `interrupted` and `runs`.
 
     Raises:
         ScenarioError: A file is invalid or outside the project, or the swarm refuses the stack.
@@ -71,6 +68,8 @@ def audit(
         >>> report = simswarm.audit("stack.yml", jobs=1)
         >>> report.findings[0].message
         'db has no volume for its data, so each new task starts empty'
+        >>> report.decide_verdict(fail_on="data")
+        'fail'
     """
     variables = {
         f'env["{name}"]': FlagValue(value, "env", name) for name, value in (env or {}).items()
@@ -81,11 +80,8 @@ def audit(
         variables=variables,
         allow_outside_files=allow_outside_files,
     )
-    stacks, old = select_stacks(list_stack_arguments(source), options, warnings.warn), None
-    audit_input = read_audit_input(stacks, options)
-    if against is not None:
-        older = select_old_stacks(list_stack_arguments(against), stacks, options, warnings.warn)
-        old = read_audit_input(older, options, stacks)
+    older = None if against is None else list_stack_arguments(against)
+    audit_input, old, _ = read_versions(list_stack_arguments(source), older, options, warnings.warn)
     if inspect_images:
         audit_input = add_inspected_images(audit_input)
         old = None if old is None else add_inspected_images(old)

@@ -26,6 +26,8 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
         f"{origin.name}={origin.files[0]}" for origin in audit_input.origins if origin.name
     ]:
         yield f"the stacks are deployed under these names (NAME=FILE): {' '.join(names)}"
+    if skipped := audit_input.skipped_files:
+        yield f"skipped, since they are not stack files: {', '.join(skipped)}"
     yield from audit_input.missing.list_assumptions()
     if absent := [name for name, found in audit_input.inspected_images.items() if not found]:
         yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
@@ -34,6 +36,16 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
     # A partition's finding names this assumption too, but without a finding it decides a PASS.
     if shared := [name for name, profile in setup.profiles.items() if profile.storage.seems_shared]:
         yield f"the directories of {', '.join(shared)} are shared, as their names suggest"
+    unknown = audit_input.missing.unchecked_services
+    if stores := [
+        name
+        for name, profile in setup.profiles.items()
+        if _is_disposable_store(profile) and name not in unknown
+    ]:
+        yield (
+            f"without a volume, the state of {', '.join(stores)} is disposable; if not, add "
+            "x-simswarm: {applications: {NAME: {state: volume}}}"
+        )
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
@@ -77,11 +89,22 @@ def list_routine_assumptions(setup: Setup) -> Iterator[str]:
             f"directories that are shared or hold no data: {', '.join(folders)} "
             "(applications.SERVICE.state)"
         )
-    if bare := [profile.name for profile in profiles if _may_lose_state(profile)]:
+    if bare := [
+        profile.name
+        for profile in profiles
+        if _may_lose_state(profile) and not _is_disposable_store(profile)
+    ]:
         yield (
             f"services without a volume, which may start empty: {', '.join(bare)} "
             "(applications.SERVICE.state)"
         )
+
+
+def _is_disposable_store(profile: Profile) -> bool:
+    """Return True if a well-known program writes state to its container, and that is no finding."""
+    data = profile.storage.data
+    writes_state = profile.storage.is_store and data.runs_server and not data.is_in_memory
+    return writes_state and _may_lose_state(profile)
 
 
 def _may_lose_state(profile: Profile) -> bool:

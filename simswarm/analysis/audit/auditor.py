@@ -127,7 +127,9 @@ class _AuditState:
                 finding,
                 self.fix_results.fixes.get(key),
                 self.fix_results.advice.get(key, ""),
-                find_acceptance_reason(finding, findings.values(), rules),
+                find_acceptance_reason(
+                    finding, findings.values(), comparison.select_rules(key, rules)
+                ),
                 is_new=key not in comparison.known,
                 is_actionable=not (key in self.proposals and self.proposals[key].is_limitation),
             )
@@ -151,6 +153,7 @@ class _AuditState:
             runs=runs,
             is_interrupted=is_interrupted,
             caveats=(
+                *audit_input.comparison_scope,
                 *audit_input.missing.list_caveats(selected.profiles),
                 *(() if self.comparison is None else self.comparison.caveats),
             ),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from simswarm.analysis.audit.checks.acceptance import find_inherited_rules
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import (
     check_deploy,
@@ -18,6 +19,7 @@ from simswarm.analysis.audit.checks.deploy import (
     is_unallocated,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
+from simswarm.analysis.audit.checks.upgrades import describe_version_changes
 from simswarm.analysis.audit.experiments.kinds import Deploy, describe_experiment
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -25,10 +27,13 @@ from simswarm.analysis.audit.experiments.transition import Transition, pair_serv
 from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
 from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.inputs.declarations import AcceptanceRule
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.swarm.model.specs import Replicated
 
 _DEPLOY = describe_experiment(Deploy())
+_RENEW_ACCEPTANCE = "; the old acceptance covers this deploy only if you change its reason"
 
 
 @dataclass(frozen=True)
@@ -83,6 +88,12 @@ class Comparison:
     caveats: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     """The "not checked" lines, except for the skipped services that haven't changed."""
+    inherited_rules: Mapping[Key, Sequence[AcceptanceRule]] = field(default_factory=dict)
+    """For each finding of the deploy, the acceptances that predate it and so don't apply."""
+
+    def select_rules(self, key: Key, rules: Sequence[AcceptanceRule]) -> list[AcceptanceRule]:
+        """Return the rules that can accept a finding."""
+        return [rule for rule in rules if rule not in self.inherited_rules.get(key, ())]
 
     def merge_findings(self) -> dict[Key, Finding]:
         """Return one finding per check and service, the worst first."""
@@ -115,24 +126,36 @@ def compare_versions(
     """
     findings, known = _match_findings(old, new)
     unchanged = _find_unchanged_skipped_services(old, new)
-    caveats = list(_describe_gaps(old, new))
+    caveats = [*_describe_stopped_services(old, new), *_describe_gaps(old, new)]
     if unchanged:
         caveats.append(f"not checked, but unchanged: {', '.join(unchanged)}")
     unchecked = [line for line in new.unchecked if line not in unchanged.values()]
     unchecked += _list_unchecked_deploys(old, new)
     deploy_findings: dict[Key, Finding] = {}
     advice: dict[Key, str] = {}
+    inherited: dict[Key, list[AcceptanceRule]] = {}
     if deploy is not None:
         transition, observation = deploy
         context = Context(transition.new, {Deploy(): observation}, Deploy())
-        for service, weakness, text in check_deploy(transition, observation):
+        for found in check_deploy(transition, observation):
+            service, weakness = found.service, found.weakness
             key = weakness.check, service
             if key in known and weakness.keys == UPDATE_KEY:
                 continue  # Every update of the old version got stuck too.
-            finding = build_finding(context, service, weakness, transition.build_scenario())
+            finding = build_finding(
+                context, service, weakness, transition.build_scenario(found.images)
+            )
+            change = transition.changes.get(service)
+            inherited[key] = find_inherited_rules(
+                finding,
+                new.audit_input.acceptance_rules,
+                service if change is None else change.before.name,
+                old.audit_input.acceptance_rules,
+            )
             deploy_findings.setdefault(key, finding)
-            advice.setdefault(key, text)
+            advice.setdefault(key, found.advice + (_RENEW_ACCEPTANCE if inherited[key] else ""))
         caveats += (*transition.assumptions, *describe_moved_mounts(transition))
+        caveats += describe_version_changes(transition)
         unchecked += _describe_unclear_results(transition, observation)
     return Comparison(
         findings,
@@ -141,6 +164,7 @@ def compare_versions(
         advice,
         tuple(caveats),
         tuple(unchecked),
+        inherited,
     )
 
 
@@ -189,6 +213,18 @@ def _list_newly_audited_services(old: AuditedVersion, new: AuditedVersion) -> li
     """Return the audited services that the old stack has too, but that weren't audited there."""
     skipped = {spec.name for spec in old.audit_input.scenario.services} - {*old.checked_services}
     return [name for name in new.checked_services if name in skipped]
+
+
+def _describe_stopped_services(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+    """Name the services that no longer run. They have no findings, so they would pass unnoticed."""
+    ran = [spec.name for spec in old.audit_input.scenario.services if spec.mode != Replicated(0)]
+    modes = {spec.name: spec.mode for spec in new.audit_input.scenario.services}
+    if stopped := [name for name in ran if modes.get(name) == Replicated(0)]:
+        yield f"this deploy scales to 0 replicas: {', '.join(stopped)}"
+    changes = pair_services(old.setup.profiles, new.setup.profiles)
+    renames = {change.before.name: f" (renamed to {name})" for name, change in changes.items()}
+    if removed := [name + renames.get(name, "") for name in ran if name not in modes]:
+        yield f"no longer in the stack: {', '.join(removed)}"
 
 
 def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:

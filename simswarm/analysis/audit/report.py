@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from simswarm.analysis.audit.checks.context import Observations
 from simswarm.analysis.audit.checks.findings import Finding
-from simswarm.analysis.audit.experiments.kinds import Crash, Experiment, Patch, Release
+from simswarm.analysis.audit.experiments.kinds import Crash, Deploy, Experiment, Patch, Release
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.experiments.weakness import INDEFINITE, compute_downtime
+from simswarm.analysis.audit.experiments.weakness import (
+    INDEFINITE,
+    SEVERITIES,
+    Severity,
+    compute_downtime,
+)
 from simswarm.analysis.audit.fixes.changes import Changes
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
@@ -19,6 +24,7 @@ from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.swarm.base.words import plural
 
+Verdict = Literal["pass", "fail", "undecided"]
 COLUMNS = ("node failure", "maintenance", "deploy", "broken release")
 
 
@@ -45,9 +51,30 @@ class Entry:
     """False if no safe change to the stack file removes the finding. `advice` then says why."""
 
     @property
+    def is_caused_by_deploy(self) -> bool:
+        """True if the deploy over the stack given with `--against` causes the finding."""
+        return isinstance(self.finding.experiment, Deploy)
+
+    @property
     def file_name(self) -> str:
         """The file name of the scenario that reproduces the finding."""
         return "-".join(filter(None, self.finding.key)) + ".yaml"
+
+
+@dataclass(frozen=True)
+class Threshold:
+    """The rule that decides which findings fail an audit."""
+
+    severity: Severity = "outage"
+    """The lowest severity that fails."""
+    is_strict: bool = False
+    """True if limitations fail too."""
+
+    def is_exceeded_by(self, entry: Entry) -> bool:
+        """Return True if a finding fails the audit."""
+        is_severe = SEVERITIES.index(entry.finding.severity) <= SEVERITIES.index(self.severity)
+        counts = entry.is_actionable or self.is_strict
+        return is_severe and counts and entry.is_new and not entry.accepted
 
 
 @dataclass(frozen=True, repr=False)
@@ -88,12 +115,33 @@ class Report:
     def __repr__(self) -> str:
         return f"<Audit of {self.name}: {plural(len(self.entries), 'finding')}>"
 
-    def to_json(self, folder: Path | None = Path()) -> Json:
+    def decide_verdict(self, *, fail_on: Severity = "outage", strict: bool = False) -> Verdict:
+        """Return `"pass"`, `"fail"` or `"undecided"`, which the command reports as 0, 1 and 3.
+
+        Args:
+            fail_on: The lowest severity that fails: `"blip"`, `"outage"` or `"data"`.
+            strict: True if limitations fail too.
+
+        Raises:
+            ValueError: `fail_on` is not a severity.
+        """
+        if fail_on not in SEVERITIES:
+            raise ValueError(f"fail_on: expected one of {', '.join(SEVERITIES)}, found {fail_on!r}")
+        threshold = Threshold(fail_on, is_strict=strict)
+        if any(threshold.is_exceeded_by(entry) for entry in self.entries):
+            return "fail"
+        return "undecided" if self.unchecked or self.is_interrupted else "pass"
+
+    def to_json(
+        self, folder: Path | None = Path(), *, fail_on: Severity = "outage", strict: bool = False
+    ) -> Json:
         """Return the report as a dictionary in the format described in `docs/how-to/audit.md`.
 
-        `folder` is the directory of the saved scenarios, or None if they were not saved.
+        `folder` is the directory of the saved scenarios, or None if they were not saved. `fail_on`
+        and `strict` decide the verdict, as in `decide_verdict`.
         """
         return {
+            "verdict": self.decide_verdict(fail_on=fail_on, strict=strict),
             "findings": [self._entry_to_json(entry, folder) for entry in self.entries],
             "assumptions": list(self.assumptions),
             "unchecked": list(self.unchecked),
@@ -149,6 +197,8 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
         ):
             worst = table[name].get(column, Cell(0, False))
             has_lost_data = worst.has_lost_data or effect.has_lost_data
+            # Without a volume, every replacement of the only task starts empty.
+            has_lost_data |= setup.profiles[name].storage.is_volume_missing and effect.down > 0
             if isinstance(experiment, Release):
                 # Any release may move a task, even if the scheduler didn't in this one.
                 relocated = observations.get(Release(name, "relocated"))

@@ -28,9 +28,12 @@ from simswarm.analysis.audit.experiments.planning import (
     list_patch_retries,
 )
 from simswarm.analysis.audit.experiments.scenarios import build_job
-from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.transition import Transition
+from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY
+from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.results import StackResults
+from simswarm.analysis.audit.services.constraint_mistakes import find_constraint_mistake
 
 _LOSES_REQUESTS = "deploy-loses-requests"
 _MAX_TASKS_TO_VARY = 10
@@ -104,13 +107,9 @@ class ExperimentRunner:
                 results.unchecked.append(f"the whole stack: {baseline.incomplete_reason}")
                 return False
             results.never_running += build_findings(results.setup, {Baseline(): baseline})
-            hint = (
-                ""
-                if results.setup.audit_input.is_cluster_known
-                else "; describe your nodes with --on"
-            )
             lines = {
-                name: f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
+                name: f"{name}, since it never runs: {_explain_shortage(results.setup, name, why)}"
+                for name, why in failing.items()
             }
             results.skipped |= lines
             results.unchecked += lines.values()
@@ -137,3 +136,15 @@ class ExperimentRunner:
         job = transition.build_job()
         self._jobs.run([job])
         return self._jobs.observations[job]
+
+
+def _explain_shortage(setup: Setup, service: str, observed: str) -> str:
+    """Return why a service never runs: a mistake in its constraints, or else what was observed."""
+    audit_input = setup.audit_input
+    if mistake := find_constraint_mistake(setup.profiles[service].spec):
+        origin = find_origin(audit_input.origins, service)
+        place = origin.locate_item(service, CONSTRAINTS_KEY, mistake.constraint)
+        return f"{place.file}:{place.line}: {mistake.explanation}"
+    return (
+        observed if audit_input.is_cluster_known else f"{observed}; describe your nodes with --on"
+    )

@@ -1,4 +1,4 @@
-"""Condenses the findings of an audit into what an operator needs to read, and decides the verdict.
+"""Condenses the findings of an audit into what an operator needs to read.
 
 A report has one finding per check and service. A summary has one group of findings per cause. The
 text report and the HTML page both render a summary.
@@ -11,31 +11,15 @@ from dataclasses import dataclass
 from typing import Literal
 
 from simswarm.analysis.audit.experiments.weakness import SEVERITIES, SEVERITY_NOUNS, Severity
-from simswarm.analysis.audit.report import Entry, Report
+from simswarm.analysis.audit.fixes.changes import deep_merge
+from simswarm.analysis.audit.report import Entry, Report, Threshold, Verdict
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
 
-Verdict = Literal["pass", "fail", "undecided"]
 Default = Literal["update", "replicas"]
 """A default of Docker that causes the same findings for every service that keeps it."""
 _TABULATED_CHECKS = ("broken-release", "deploy-loses-requests", "patching", "single-replica")
 """The checks whose downtimes the table shows."""
-
-
-@dataclass(frozen=True)
-class Threshold:
-    """The rule that decides which findings fail an audit."""
-
-    severity: Severity = "outage"
-    """The lowest severity that fails."""
-    is_strict: bool = False
-    """True if limitations fail too."""
-
-    def is_exceeded_by(self, entry: Entry) -> bool:
-        """Return True if a finding fails the audit."""
-        is_severe = SEVERITIES.index(entry.finding.severity) <= SEVERITIES.index(self.severity)
-        counts = entry.is_actionable or self.is_strict
-        return is_severe and counts and entry.is_new and not entry.accepted
 
 
 @dataclass(frozen=True)
@@ -50,6 +34,11 @@ class Group:
     def severity(self) -> Severity:
         """The severity of the worst finding."""
         return self.entries[0].finding.severity
+
+    @property
+    def is_new(self) -> bool:
+        """False if the stack given with `--against` has all the findings too."""
+        return any(entry.is_new for entry in self.entries)
 
     @property
     def checks(self) -> list[str]:
@@ -72,7 +61,7 @@ class Summary:
     limitations: tuple[Group, ...]
     """The findings that no safe change to the stack file removes, grouped by their `advice`."""
     brief_downtimes: Group | None
-    """The blips that have no tested fix, don't fail the audit, and are shown in the table."""
+    """The blips that need no fix of their own, don't fail the audit, and are shown in the table."""
     not_new: tuple[Group, ...]
     """The actionable findings that the stack given with `--against` has too."""
     accepted: tuple[Group, ...]
@@ -83,11 +72,15 @@ class Summary:
     def counts(self) -> str:
         """Return the number of groups of each kind, such as `2 outages, 1 accepted`."""
         severities = [group.severity for group in self.problems]
+        known = sum(not group.is_new for group in self.limitations)
+        remark = ""
+        if known:
+            remark = " (not new)" if known == len(self.limitations) else f" ({known} not new)"
         counts = (
             (severities.count("data"), SEVERITY_NOUNS["data"], "data losses"),
             (severities.count("outage"), SEVERITY_NOUNS["outage"], "outages"),
             (severities.count("blip"), SEVERITY_NOUNS["blip"], "blips"),
-            (len(self.limitations), "limitation", "limitations"),
+            (len(self.limitations), f"limitation{remark}", f"limitations{remark}"),
             (len(self.not_new), "not new", "not new"),
             (len(self.accepted), "accepted", "accepted"),
             (self.unchecked, "not checked", "not checked"),
@@ -100,31 +93,37 @@ def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
     """Group the findings of a report by cause, and decide its verdict under `threshold`."""
     threshold = threshold or Threshold()
     accepted = [entry for entry in report.entries if entry.accepted]
-    brief = [entry for entry in report.entries if _is_brief_downtime(entry, threshold)]
+    brief = [entry for entry in report.entries if _is_brief_downtime(report, entry, threshold)]
     remaining = [entry for entry in report.entries if not entry.accepted and entry not in brief]
     limitations = [entry for entry in remaining if not entry.is_actionable]
     actionable = [entry for entry in remaining if entry.is_actionable]
     return Summary(
         problems=_group_by_cause(report, [entry for entry in actionable if entry.is_new]),
-        limitations=_group_by(limitations, lambda entry: entry.advice),
+        limitations=_group_by(limitations, lambda entry: (entry.advice, entry.is_new)),
         brief_downtimes=Group(tuple(brief)) if brief else None,
         not_new=_group_by_cause(report, [entry for entry in actionable if not entry.is_new]),
         accepted=_group_by(accepted, lambda entry: entry.accepted),
         unchecked=len(report.unchecked),
-        verdict=_decide_verdict(report, threshold),
+        verdict=report.decide_verdict(fail_on=threshold.severity, strict=threshold.is_strict),
     )
 
 
-def _is_brief_downtime(entry: Entry, threshold: Threshold) -> bool:
+def _is_brief_downtime(report: Report, entry: Entry, threshold: Threshold) -> bool:
     is_tabulated = entry.finding.severity == "blip" and entry.finding.check in _TABULATED_CHECKS
-    needs_attention = entry.fix is not None or threshold.is_exceeded_by(entry)
+    needs_attention = _has_own_fix(report, entry) or threshold.is_exceeded_by(entry)
     return is_tabulated and not (needs_attention or entry.accepted)
 
 
-def _decide_verdict(report: Report, threshold: Threshold) -> Verdict:
-    if any(threshold.is_exceeded_by(entry) for entry in report.entries):
-        return "fail"
-    return "undecided" if report.unchecked or report.is_interrupted else "pass"
+def _has_own_fix(report: Report, entry: Entry) -> bool:
+    """Return True if a finding has a fix that the report doesn't show with another finding."""
+    if entry.fix is None or entry.finding.check != "deploy-loses-requests":
+        return entry.fix is not None
+    for other in report.entries:
+        is_release = other.finding.key == ("broken-release", entry.finding.service)
+        if is_release and other.fix is not None and _find_default(report, other) is None:
+            keys = other.fix.changes.complete
+            return deep_merge(keys, entry.fix.changes.complete) != keys
+    return True
 
 
 def _group_by(entries: Iterable[Entry], key: Callable[[Entry], Hashable]) -> tuple[Group, ...]:

@@ -167,7 +167,7 @@ def plan_change(
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
-    unsettled = _run_until_converged(runner, progress)
+    unsettled = _run_until_converged(runner, progress) or _describe_unplaced_services(runner, kept)
     services = _build_service_plans(
         runner, start, [*first.services, *list_services_deployed_by_events(both)]
     )
@@ -218,6 +218,22 @@ def _run_until_converged(runner: ScenarioRunner, progress: Progress | None) -> s
         if record.t >= start and record.kind.startswith("task.") and record.get("error", None)
     }
     return "; ".join([problems, *(f"{service}: {error}" for service, error in errors.items())])
+
+
+def _describe_unplaced_services(runner: ScenarioRunner, names: Sequence[str]) -> str:
+    """Describe the global services among `names` that have no eligible node, or return "".
+
+    Such a service needs no task, so the swarm converges although the service runs nowhere.
+    """
+    committed = runner.simulation.view.committed
+    problems = []
+    for service in committed.services.values():
+        if service.name not in names or not service.is_per_node:
+            continue
+        constraints = parse(service.service.spec.task.placement.constraints)
+        if not any(node_matches(constraints, facts.node) for facts in committed.nodes.values()):
+            problems.append(f"{service.name}: no node satisfies its constraints")
+    return "; ".join(problems)
 
 
 def _is_serving(view: ClusterView, container: ground_truth.Container) -> bool:

@@ -46,6 +46,8 @@ from simswarm.live.compare.tolerances import EXACT, POLL, TIMER, Tolerance, buil
 
 LOW, HIGH = 0.005, 0.995
 MIN_SEEDS = 20
+NOT_SEEN = "not seen"
+"""The text for a missing value: the event may have been missed, or may have been yet to come."""
 Verdict = Literal["equal", "inside", "shown", "undecided", "different"]
 SOURCE_LABELS: dict[Source, str] = {
     "simulated": "simulated",
@@ -273,7 +275,7 @@ def _compute_quantile(values: Sequence[float], share: float) -> float:
 def _format_range(values: Sequence[Value | None]) -> str:
     known = [value for value in values if value is not None]
     if not known:
-        return "never"
+        return NOT_SEEN
     if isinstance(known[0], str):
         return " | ".join(sorted({str(value) for value in known}))
     numbers = sorted(float(value) for value in known)
@@ -287,5 +289,5 @@ def _format_range(values: Sequence[Value | None]) -> str:
 def format_value(value: Value | None) -> str:
     """Format a measured value for display."""
     if value is None:
-        return "never"
+        return NOT_SEEN
     return f"{value:.2f}".rstrip("0").rstrip(".") if isinstance(value, float) else str(value)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal, get_args
 
-from simswarm.live.compare.evaluation import MIN_SEEDS, Row, compare, format_value
+from simswarm.live.compare.evaluation import MIN_SEEDS, NOT_SEEN, Row, compare, format_value
 from simswarm.live.compare.phases import format_phase_title
 from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
@@ -132,7 +132,7 @@ def _format_row(row: Row) -> str:
     real = ", ".join(
         format_value(value) + ("" if value is None else unit) for value in row.recorded
     )
-    simulated = row.simulated.replace(" … ", "..") + ("" if row.simulated == "never" else unit)
+    simulated = row.simulated.replace(" … ", "..") + ("" if row.simulated == NOT_SEEN else unit)
     subject = "" if row.name.subject == "swarm" else f"{row.name.subject}: "
     what = "" if row.name.kind == "order" else f"{_describe_fact(row.name.what)}: "
     return f"{subject}{what}{real}, simulated {simulated} (at: {format_phase_title(row.phase)})"

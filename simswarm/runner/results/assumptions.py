@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.assumptions import ARP_CACHE, Assumption
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
@@ -54,6 +54,8 @@ class Usage(Value, frozen=True):
     """Services that a request was sent to."""
     launched: frozenset[str] = frozenset()
     """Images that were pulled or started after time 0, that is, not only while `begin` waited."""
+    arp_borrowers: frozenset[str] = frozenset()
+    """Services of which a task has responded only through another container's ARP entry."""
 
     def __or__(self, other: Usage) -> Usage:
         return Usage(
@@ -63,6 +65,7 @@ class Usage(Value, frozen=True):
             self.stopped | other.stopped,
             self.reached | other.reached,
             self.launched | other.launched,
+            self.arp_borrowers | other.arp_borrowers,
         )
 
 
@@ -86,6 +89,7 @@ def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner)
         stopped=entries(actions["stop"]),
         reached=frozenset(name for flow in traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
+        arp_borrowers=frozenset(traffic.servers.arp_borrowers),
     )
 
 
@@ -119,6 +123,7 @@ def collect_assumptions(
         *_find_data_assumptions(scenario),
         *_find_dependency_assumptions(scenario, usage),
         *_find_request_assumptions(inferred, usage),
+        *_find_arp_assumptions(usage),
         *cluster_assumptions(scenario),
     ]
     network = scenario.cluster.network
@@ -243,6 +248,16 @@ def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterat
         if flow.is_from_outside and flow.balancer is None:
             key = f"traffic.{_format_flow_key(number, flow)}.balancer"
             yield Assumption(key, one_line(CheckingBalancer().model_dump()))
+
+
+def _find_arp_assumptions(usage: Usage) -> Iterator[Assumption]:
+    if usage.arp_borrowers:
+        services = ", ".join(sorted(usage.arp_borrowers))
+        reason = (
+            f"optimistic: a task of {services} responded to a caller that was missing from its "
+            "node's peer table; in Docker, such requests can time out"
+        )
+        yield Assumption(ARP_CACHE, "shared", reason)
 
 
 def _format_flow_key(number: int, flow: Flow) -> str:

@@ -14,7 +14,7 @@ from simswarm.swarm.base.time import Instant
 
 Cause = Literal["command", "target", "trigger"]
 """The way an event failed: a command failed or didn't finish, a target matched nothing, or a
-trigger never fired.
+trigger never fired or fired too late.
 """
 
 
@@ -66,6 +66,8 @@ class Firing:
     """For an action with a delayed effect, a callback that explains why the effect is still
     pending. It returns an empty string once the effect has occurred.
     """
+    fault_began: Instant | None = None
+    """The time at which the action injected a fault; None if the action is no fault."""
 
     def stop_waiting(self) -> None:
         """Record that the action was undone, so that it can no longer take effect."""
@@ -79,10 +81,15 @@ class Firing:
         self.commands.append(Command(text))
         return self.commands[-1]
 
-    def find_failure(self) -> tuple[Cause, str] | None:
-        """Return the reason why this execution of the event has had no effect, or None."""
+    def find_failure(self, end: Instant | None = None) -> tuple[Cause, str] | None:
+        """Return the reason why this execution of the event has had no effect, or None.
+
+        `end` is the time at which the run ended, or None if the run may continue.
+        """
         if missed := self._explain_missing_effect():
             return "target", missed
+        if end is not None and self.fault_began is not None and self.fault_began >= end:
+            return "trigger", "fired only when the run ended, so its effect was never observed"
         for command in self.commands:
             if command.error is None:
                 return "command", f"'{command.text}' had not finished when the run ended"
@@ -99,16 +106,16 @@ class EventLog:
 
     def add(self, number: int, event: Event, firing: Firing) -> None:
         """Record one execution of an event. Its docker commands may still be running."""
-        if event.every is None and firing.find_failure() is None:
+        if event.every is None and firing.fault_began is None and firing.find_failure() is None:
             return  # a served swarm can get millions of events
         _, firings = self._firings.setdefault(number, (event, []))
         if not firings or firings[-1].find_failure() is not None:
             firings.append(firing)
 
-    def find_failures(self) -> Iterator[FailedEvent]:
+    def find_failures(self, end: Instant | None) -> Iterator[FailedEvent]:
         """Yield the events that never took effect, with the reason for their first failure."""
         for number, (event, firings) in self._firings.items():
-            failures = [failure for firing in firings if (failure := firing.find_failure())]
+            failures = [failure for firing in firings if (failure := firing.find_failure(end))]
             if len(failures) == len(firings):
                 commands = (command for firing in firings for command in firing.commands)
                 responses = (response for command in commands for response in command.responses)

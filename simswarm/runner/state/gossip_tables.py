@@ -171,7 +171,7 @@ def read_routing_facts(tables: NodeNetworks, node: str) -> Iterator[Fact]:
     for port in discovery.open_ports:
         port_name = f"{port.published}/{port.protocol}"
         yield Fact(OPEN_PORT, discovery.ingress, port_name)
-        balancer = discovery.balancer_of_port(port.published)
+        balancer = discovery.balancer_of_port(port.published, port.protocol)
         for address in balancer.servers if balancer else ():
             yield Fact(PORT_BACKEND, discovery.ingress, port_name, address)
     for id, overlay in tables.overlays.items():

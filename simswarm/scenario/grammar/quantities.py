@@ -152,7 +152,7 @@ def parse_memory(value: object) -> int:
 
 
 def parse_used_memory(value: object) -> int:
-    """Parse an amount of memory in use; refuse a small number whose unit was probably forgotten."""
+    """Parse an amount of memory, but refuse a small number whose unit was probably forgotten."""
     size, text = parse_memory(value), get_source_text(value).strip()
     if 0 < size < _MEBIBYTE and not text[-1].isalpha():
         hint = f"write {text}m for mebibytes, or {text}b if you mean bytes"
@@ -296,12 +296,12 @@ RateField = Annotated[
     ),
 ]
 """The field type for a request rate."""
-Memory = Annotated[
+MessageSize = Annotated[
     int,
     CustomSyntax(parse_memory, None, {"type": ["string", "integer"], "examples": ["512m", "4g"]}),
 ]
-"""The field type for an amount of memory, in bytes."""
-UsedMemory = Annotated[
+"""The field type for the size of a message, in bytes."""
+Memory = Annotated[
     int,
     CustomSyntax(
         parse_used_memory,
@@ -309,7 +309,7 @@ UsedMemory = Annotated[
         {"type": ["string", "integer"], "examples": ["512m", "4g"]},
     ),
 ]
-"""The field type for the memory that processes use, in bytes. Below 1 MiB, it needs a unit."""
+"""The field type for an amount of memory, in bytes. Below 1 MiB, it needs a unit."""
 Cpus = Annotated[
     int,
     CustomSyntax(parse_cpus, serialize_cpus, {"type": ["string", "number"], "examples": [2, 0.5]}),

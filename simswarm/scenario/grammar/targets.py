@@ -124,7 +124,7 @@ def _parse_random(count: str | None, of: str) -> Random:
         raise invalid(
             "E130", "random(…) can't be nested", "use a single call, such as random(2, workers)"
         )
-    if count == "0":
+    if count is not None and int(count) == 0:
         raise invalid(
             "E130",
             "random(…) must select at least one node",

@@ -19,7 +19,7 @@ from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.model.constraints import Constraint, Subject, parse
+from simswarm.swarm.model.constraints import Constraint, parse
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
 
 JOB_TIME = "5s"
@@ -60,10 +60,7 @@ def parse_static_constraints(
                 changing += added
             case actions.Docker(parsed=(_, NodeUpdateCommand(change=change))):
                 changing += [key for key, _ in change.labels.add]
-    if any(
-        constraint.subject in (Subject.ID, Subject.IP) or constraint.label in changing
-        for constraint in constraints
-    ):
+    if any(constraint.label in changing for constraint in constraints):
         return None
     return constraints
 

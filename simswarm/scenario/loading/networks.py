@@ -15,7 +15,7 @@ from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.services import Services
-from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.model.specs import ServiceSpec, list_tcp_ports
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
@@ -184,7 +184,10 @@ def _explain_unreachable_service(
     `client` is the service that sends the requests, if known.
     """
     ports = () if spec.endpoint is None else spec.endpoint.ports
-    published = [port.published for port in ports if port.mode == flow.via]
+    in_mode = [port for port in ports if port.mode == flow.via]
+    published = [port.published for port in list_tcp_ports(in_mode)]
+    if in_mode and not published:
+        return f"publishes no TCP port in {flow.via} mode", "only TCP requests are simulated"
     match flow.via:
         case "vip" | "dnsrr" if client is not None and _get_network_names(client).isdisjoint(
             _get_network_names(spec)

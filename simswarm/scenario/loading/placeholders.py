@@ -279,8 +279,10 @@ class _Filler:
         """Return the unset variables that decide where a volume's data is stored."""
         options = volume.get("driver_opts")
         options = options if isinstance(options, dict) else {}
-        deciding = [volume.get("driver"), options.get("type")]
-        if not str(options.get("type")).startswith(("nfs", "cifs", "tmpfs")):
+        deciding = [volume.get("name"), volume.get("driver"), options.get("type")]
+        if isinstance(external := volume.get("external"), dict):
+            deciding.append(external.get("name"))
+        if options.get("type") != "tmpfs":
             deciding.append(options.get("device"))
         return self._list_unset(deciding)
 

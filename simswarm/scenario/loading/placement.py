@@ -5,6 +5,7 @@ The hints for all constraints are computed together, so that they don't conflict
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import NamedTuple
@@ -32,6 +33,10 @@ from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec
 
 _ASSUMED = "; without any `cluster`, a run assumes such a setting"
+_ROLES = ("manager", "worker")
+_CONSTRAINT_KEYS = ("node.hostname", "node.role", "node.platform.os", "node.platform.arch")
+_LABEL_KEY = re.compile(r"(\w+\.)?la[bel]+s?\.(?P<label>.+)", re.IGNORECASE)
+"""Matches near misses of `node.labels.NAME`, such as `node.label.NAME` and `labels.NAME`."""
 
 
 def format_setting_hint(scenario: Scenario | None, text: str) -> str:
@@ -133,15 +138,28 @@ def _suggest_node_settings(
     return f"cluster: {format_flow_style({'nodes': settings})}" if settings else ""
 
 
+def suggest_constraint_spelling(text: str, constraint: Constraint) -> str:
+    """Return a hint for a constraint that no node of any swarm satisfies, or "" for another one."""
+    if constraint.subject is Subject.ROLE and constraint.equal:
+        if constraint.value.lower() in _ROLES:
+            return ""
+        return did_you_mean(constraint.value.lower(), _ROLES) or "the roles are manager and worker"
+    if constraint.subject is not Subject.NOTHING:
+        return ""
+    key = text.partition("=")[0].rstrip("!").strip()
+    if misspelled := _LABEL_KEY.fullmatch(key):
+        owner = "engine" if key.lower().startswith("engine") else "node"
+        return f"did you mean '{owner}.labels.{misspelled['label']}'?"
+    return did_you_mean(key, _CONSTRAINT_KEYS) or f"did you mean 'node.labels.{text.strip()}'?"
+
+
 def _suggest_constraint_fix(
     text: str, constraint: Constraint, nodes: Sequence[Node], remedy: str
 ) -> str:
+    if correction := suggest_constraint_spelling(text, constraint):
+        return correction
     value = constraint.value
     match constraint.subject:
-        case Subject.NOTHING:
-            key = text.partition("=")[0].rstrip("!").strip()
-            suggestion = did_you_mean(key, ("node.hostname", "node.role"))
-            return suggestion or f"did you mean 'node.labels.{text.strip()}'?"
         case Subject.NODE_LABEL:
             pairs = (pair for node in nodes for pair in node.spec.labels)
             if values := sorted(
@@ -160,6 +178,13 @@ def _suggest_constraint_fix(
             )
         case Subject.ROLE if value.lower() in ("worker", "manager"):
             return "the cluster has no workers; increase cluster.workers"
+        case Subject.ID:
+            return (
+                "unless this is the ID of a simulated node, use node.hostname or a label: "
+                "simulated IDs differ from your nodes' IDs, and depend on the seed"
+            )
+        case Subject.IP:
+            return "the simulated scheduler knows no IP addresses: use node.hostname or a label"
     return remedy
 
 

@@ -31,6 +31,7 @@ from simswarm.swarm.model.constraints import Subject, node_matches, parse
 from simswarm.swarm.model.specs import NodeRole
 
 _LABELS = ("deploy", "labels")
+_UNKNOWN_ENDPOINT = "Traefik's endpoint names '{}', which is no known service, alias or node"
 _VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
 
 
@@ -160,25 +161,55 @@ def _check_endpoint(
     services: Services,
     scenario: Scenario | None,
 ) -> Iterator[TraefikMistake]:
-    provider = polling.provider
-    if provider is None or provider.swarm != "enabled" or written.asks is not None:
+    known = _list_known_hosts(services, scenario)
+    host = _find_unknown_endpoint(traefik, polling, services, known)
+    if host is None or written.asks is not None:
         return
-    host = provider.endpoint_host.lower().removeprefix("tasks.")
+    hint = did_you_mean(host, sorted(services.socket_proxies))
+    # A stack file can't list the nodes and other stacks, so only a likely typo is reported there.
+    if hint or (scenario is not None and written == Resolve()):
+        message = _UNKNOWN_ENDPOINT.format(host)
+        hint = hint or did_you_mean(host, known) or "name a socket proxy or a manager"
+        yield TraefikMistake("W242", traefik, ("command",), message, hint)
+
+
+def describe_misspelled_endpoint(
+    poller: Poller, services: Services, scenario: Scenario
+) -> str | None:
+    """Describe an endpoint of Traefik that doesn't exist, but resembles a socket proxy's name."""
+    if poller.written.asks is not None:
+        return None
+    known = _list_known_hosts(services, scenario)
+    for spec in poller.service.versions:
+        host = _find_unknown_endpoint(poller.service, poller.configure(spec), services, known)
+        if host is not None and (hint := did_you_mean(host, sorted(services.socket_proxies))):
+            key = f"applications.{poller.service.name}.resolve.asks"
+            advice = f"If the host is a manager, set {key} to managers"
+            return f"{_UNKNOWN_ENDPOINT.format(host)}; {hint} {advice}"
+    return None
+
+
+def _list_known_hosts(services: Services, scenario: Scenario | None) -> list[str]:
     nodes = [] if scenario is None else [node.name.lower() for node in scenario.cluster.machines]
-    known = [*services.aliases, *nodes]
+    return [*services.aliases, *nodes]
+
+
+def _find_unknown_endpoint(
+    traefik: KnownService, polling: Polling, services: Services, known: Sequence[str]
+) -> str | None:
+    """Return the host of Traefik's endpoint if it is a plain name that nothing declares."""
+    provider = polling.provider
+    if provider is None or provider.swarm != "enabled":
+        return None
+    host = provider.endpoint_host.lower().removeprefix("tasks.")
     if (
         not re.fullmatch(r"[\w-]+", host)
         or host in (*known, "localhost")
         or any(host.endswith(f"_{alias}") for alias in services.aliases)
         or host in _list_extra_hosts(traefik)
     ):
-        return
-    hint = did_you_mean(host, sorted(services.socket_proxies))
-    # A stack file can't list the nodes and other stacks, so only a likely typo is reported there.
-    if hint or (scenario is not None and written == Resolve()):
-        message = f"Traefik's endpoint names '{host}', which is no known service, alias or node"
-        hint = hint or did_you_mean(host, known) or "name a socket proxy or a manager"
-        yield TraefikMistake("W242", traefik, ("command",), message, hint)
+        return None
+    return host
 
 
 def _list_extra_hosts(service: KnownService) -> list[str]:

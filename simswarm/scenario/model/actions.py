@@ -39,11 +39,11 @@ from simswarm.scenario.grammar.quantities import (
     Flag,
     Integer,
     Memory,
+    MessageSize,
     Positive,
     Replicas,
     Share,
     Text,
-    UsedMemory,
 )
 from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
 from simswarm.scenario.model.cluster import Link
@@ -686,7 +686,7 @@ class LinkFault(Link):
     """Average number of consecutive messages that are lost."""
     hold: Flag = False
     """Queue messages, and deliver them when the fault ends."""
-    mtu: Memory | None = None
+    mtu: MessageSize | None = None
     """Drop messages larger than this size. Small messages, such as heartbeats, still pass."""
     drop: Many[Text] | None = None
     """The message types to drop: AppendEntries, LeaderHeartbeat, Heartbeat, …"""
@@ -814,7 +814,7 @@ class MemoryFault(FrozenModel):
     )
 
     target: Targets
-    used: UsedMemory
+    used: Memory
 
 
 class ClockFault(NodeAction):

@@ -18,6 +18,7 @@ Check = Literal[
     "no-room",
     "out-of-memory",
     "moving-address",
+    "major-upgrade",
     "untagged-image",
     "broken-release",
     "slow-start",

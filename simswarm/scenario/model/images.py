@@ -35,8 +35,8 @@ from simswarm.scenario.grammar.quantities import (
     AnyText,
     Flag,
     Integer,
+    Memory,
     Text,
-    UsedMemory,
     parse_used_memory,
     serialize_used_memory,
 )
@@ -96,8 +96,8 @@ class Exit(ShorthandModel):
 class MemoryLeak(FrozenModel):
     """Memory usage that grows steadily from the start of each container, and then stays at `to`."""
 
-    initial: Annotated[UsedMemory, Field(alias="from")]
-    final: Annotated[UsedMemory, Field(alias="to")]
+    initial: Annotated[Memory, Field(alias="from")]
+    final: Annotated[Memory, Field(alias="to")]
     over: Span
 
     @model_validator(mode="after")
@@ -126,7 +126,7 @@ def _serialize_memory_usage(
 
 MemoryUsage = Annotated[
     int | MemoryLeak,
-    BeforeValidator(_parse_memory_usage, json_schema_input_type=UsedMemory | MemoryLeak),
+    BeforeValidator(_parse_memory_usage, json_schema_input_type=Memory | MemoryLeak),
     WrapSerializer(_serialize_memory_usage),
 ]
 

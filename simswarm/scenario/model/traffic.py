@@ -15,7 +15,7 @@ from simswarm.scenario.grammar.forms import (
     invalid,
     make_keyword_or_model_validator,
 )
-from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
+from simswarm.scenario.grammar.quantities import MessageSize, Positive, RateField, Text
 from simswarm.scenario.grammar.targets import (
     LabelSelector,
     Named,
@@ -100,7 +100,7 @@ class Flow(FrozenModel):
     """
     timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
     connections: Literal["new", "kept"] = "new"
-    size: Memory = 4096
+    size: MessageSize = 4096
     """The size of a response."""
 
     @model_validator(mode="after")

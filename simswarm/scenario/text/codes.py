@@ -14,8 +14,8 @@ from __future__ import annotations
 EXPLANATIONS: dict[str, str] = {
     "E001": "The file is not valid YAML 1.2. Strings that start with >, *, &, !, %, @ or `, and "
     "strings that contain ': ' or ' #', need quotes. Indent with spaces.",
-    "E002": "A file can't be read: it doesn't exist, is not a regular file, or is not UTF-8. "
-    "Paths are relative to the scenario file.",
+    "E002": "A file can't be read: it doesn't exist, is not a regular file, or is neither UTF-8 "
+    "nor UTF-16 with a byte order mark. Paths are relative to the scenario file.",
     "E003": "A key appears twice in a mapping, so one of its values would be lost.",
     "E004": "The file must declare its format version: `simswarm: 1`.",
     "E005": "The file is too large or too deeply nested, or its YAML aliases expand to too much "

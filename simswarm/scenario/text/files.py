@@ -12,6 +12,7 @@ import codecs
 import errno
 import os
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Literal
@@ -48,9 +49,20 @@ def read_text(source: str | FilePath) -> tuple[str, str]:
     try:
         return _normalize_newlines(read_text_file(FilePath(file))), file
     except UnreadableFileError as error:
-        raise ScenarioErrors(
-            [Problem("E002", error.reason, file, 1, 1, _suggest_shipped_scenario(file))]
-        ) from None
+        raise ScenarioErrors([_explain_unreadable_scenario(file, error.reason)]) from None
+
+
+def _explain_unreadable_scenario(file: str, reason: str) -> Problem:
+    """Return the error for a scenario that can't be read, with a hint at what was meant."""
+    if file == "last" or file.endswith(".swrun"):
+        reason = f"expected a scenario, but {file} names a run bundle"
+        hint = (
+            f"`simswarm replay {shlex.quote(file)}` repeats the run; to change or fork the run, "
+            "pass its scenario file, or scenario.lock.yaml from the bundle, which is a ZIP archive"
+        )
+    else:
+        hint = _suggest_shipped_scenario(file)
+    return Problem("E002", reason, file, 1, 1, hint)
 
 
 def _suggest_shipped_scenario(file: str) -> str:

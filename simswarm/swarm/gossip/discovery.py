@@ -175,17 +175,20 @@ class ServiceDiscovery:
                 return balancer
         return None
 
-    def balancer_of_port(self, published: int) -> LoadBalancer | None:
+    def balancer_of_port(self, published: int, protocol: str = "tcp") -> LoadBalancer | None:
         """Return the load balancer behind a published port, or None if the port is closed.
 
         Each service appends a firewall rule that marks the port's packets, so the last one wins.
 
         Args:
             published: The published port number.
+            protocol: `tcp`, `udp` or `sctp`. Each protocol has its own port numbers.
         """
         for key, binding in reversed(self.services.items()):
             balancer = binding.balancers.get(self.ingress)
-            is_published = any(port.published == published for port in key.ports)
+            is_published = any(
+                port.published == published and port.protocol == protocol for port in key.ports
+            )
             if is_published and balancer is not None and balancer.weights is not None:
                 return balancer
         return None

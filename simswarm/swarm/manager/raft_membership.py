@@ -48,6 +48,7 @@ UNREACHABLE_TEXT = (
     "rpc error: code = DeadlineExceeded desc = context deadline exceeded"
 )
 DEMOTED_TEXT = "raft: this node is to be a worker"
+REMOVED_TEXT = "raft: member was removed from the cluster"
 NOT_LEADER_TEXT = "raft: node is not the leader"
 
 
@@ -164,14 +165,20 @@ class RaftMembership:
         if not self._changes:
             return
         change = self._changes[0]
-        is_member = change.raft_id in member_ids(self._replica.consensus.membership)
-        if is_member == (change.new_member is not None):
+        if self._is_applied(change):
             self._changes.popleft()
             self._is_in_flight = False
             if change.new_member is not None:
                 self._accept_join(change.requester, change.new_member)
         # later, because Raft accepts the next change only after this entry's whole batch is applied
         self._schedule_retry(0)
+
+    def _is_applied(self, change: _MembershipChange) -> bool:
+        is_member = change.raft_id in member_ids(self._replica.consensus.membership)
+        if change.new_member is None:
+            return not is_member
+        # A member whose address is about to change is in the group already.
+        return is_member and change.new_member in self.members
 
     def on_timer(self, name: str) -> None:
         """Retry the next membership change, or refuse a join whose health check timed out."""
@@ -204,9 +211,9 @@ class RaftMembership:
             return
         change = self._changes[0]
         new_member = change.new_member
-        if new_member is not None and self._is_demoted(new_member.node_id):
+        if new_member is not None and (refusal := self._find_refusal(new_member)):
             self._changes.popleft()
-            self._refuse_join(change.requester, "failed precondition", DEMOTED_TEXT)
+            self._refuse_join(change.requester, "failed precondition", refusal)
             self._propose_next_change()
             return
         if new_member is None:
@@ -217,6 +224,14 @@ class RaftMembership:
         self._is_in_flight = index is not None
         if index is None:
             self._schedule_retry(RETRY_DELAY)
+
+    def _find_refusal(self, new_member: Member) -> str | None:
+        """Return the reason why a queued addition or change of address is no longer possible."""
+        if self._is_demoted(new_member.node_id):
+            return DEMOTED_TEXT
+        if new_member.raft_id in self._replica.consensus.group.removed:
+            return REMOVED_TEXT
+        return None
 
     def _schedule_retry(self, delay: Duration) -> None:
         if self._changes and not self._retrying:

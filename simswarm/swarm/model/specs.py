@@ -9,6 +9,7 @@ Specs are validated in `manager/controlapi`, and default values are defined in `
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import IntEnum
 from typing import Literal
 
@@ -250,6 +251,11 @@ class EndpointSpec(Value, frozen=True):
 def needs_ingress(endpoint: EndpointSpec | None) -> bool:
     """True if a port is published on every node, which needs the ingress network."""
     return endpoint is not None and any(port.mode == "ingress" for port in endpoint.ports)
+
+
+def list_tcp_ports(ports: Iterable[Port]) -> list[Port]:
+    """Return the ports that can accept a request. A UDP port with the same number can't."""
+    return [port for port in ports if port.protocol == "tcp"]
 
 
 class ServiceSpec(Value, frozen=True):

@@ -17,6 +17,7 @@ the commands that an inactive node refuses.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -107,8 +108,8 @@ class SwarmLifecycle:
     """The subnets of the engine's node-local networks, which outlive each agent."""
     _config_changes: int = 0
     """The number of configuration changes since the node started."""
-    _boots: int = 0
-    """The number of times the manager component has been started since the node started."""
+    _forks: Counter[str] = field(default_factory=Counter)
+    """The number of random streams of each name that were forked since the node started."""
     _removed: bool = False
     """True if the manager was removed from the Raft group while handling the current input."""
     _disk: Mapping[str, bytes] = field(default_factory=dict)
@@ -206,16 +207,23 @@ class SwarmLifecycle:
 
     # ── manager and agent ────────────────────────────────────────────────────────────────────
 
+    def _fork_new_stream(self, name: str) -> Entropy:
+        """Return a random stream that differs from all earlier streams of this name.
+
+        A component can start several times in one boot, and must not repeat its names and ids.
+        """
+        self._forks[name] += 1
+        count = self._forks[name]
+        return self._entropy.fork(name if count == 1 else f"{name}/{count}")
+
     def _start_manager(
         self, member: RaftMemberConfig, disk: Mapping[str, bytes], credentials: Credentials
     ) -> None:
-        self._boots += 1
-        name = "manager" if self._boots == 1 else f"manager/{self._boots}"
         self.manager = Manager(
             self.config,
             disk,
             self._out,
-            self._entropy.fork(name),
+            self._fork_new_stream("manager"),
             node_id=credentials.node_id,
             new_swarm=credentials.new_swarm,
             owner=self,
@@ -255,12 +263,12 @@ class SwarmLifecycle:
             credentials.node_id,
             self._disk,
             self._out,
-            self._entropy.fork("agent"),
+            self._fork_new_stream("agent"),
             managers=config.managers,
             local=config.address if self.manager is not None else None,
         )
         if self.config.gossip:
-            entropy = self._entropy.fork("networks")
+            entropy = self._fork_new_stream("networks")
             tuning = DOCKER if self.config.lifeguard else WITHOUT_LIFEGUARD
             self.networks = NodeNetworks(self.config.address, self._out, entropy, tuning)
         self.idle = None
@@ -293,7 +301,7 @@ class SwarmLifecycle:
         if self._force_new_call and credentials is not None and self.manager is not None:
             (cluster,) = self.manager.store.find(Cluster)
             fresh = renew_certificate_if_invalid(
-                credentials, cluster, self._entropy.fork("alone"), self._out.now.wall
+                credentials, cluster, self._fork_new_stream("alone"), self._out.now.wall
             )
             if fresh is not None:
                 self.enrolment.adopt(fresh)
@@ -631,5 +639,6 @@ class SwarmLifecycle:
         credentials = self.enrolment.credentials
         if self.manager is not None and self.agent is not None and credentials is not None:
             self.agent.shutdown()
+            self.stop_gossip()  # as in moby daemon/cluster/noderunner.go (Stop)
             self._start_agent(credentials)
             self.manager.force_new_cluster()

@@ -10,7 +10,9 @@ import pytest
 from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.report import Report
+from simswarm.analysis.audit.summary import summarize
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
 from tests.analysis.audit.audited import InProcess
@@ -75,6 +77,21 @@ def test_a_loss_in_the_deploy_replaces_the_old_risk_and_gets_no_override(tmp_pat
     assert (entry.is_new, entry.is_actionable, entry.fix) == (True, True, None)
     assert "copy the data" in entry.advice
     assert not report.changes.override
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reason", ["never drained", "copied by hand"])
+def test_only_a_changed_acceptance_covers_a_loss_in_the_deploy(tmp_path, reason):
+    def accepting(text: str) -> dict:
+        return {"deploy": {"labels": {"simswarm.accept.data-left-behind": text}}}
+
+    moved = DB | {"volumes": [f"other{ROWS[4:]}"]}
+    old, new = DB | accepting("never drained"), moved | accepting(reason)
+    report = compare(tmp_path, {"db": old}, {"db": new})
+    summary = summarize(report)
+    assert summary.verdict == ("fail" if reason == "never drained" else "pass")
+    text = " ".join(TextReport(report, summary, None).format_short())
+    assert "this deploy starts db without its data" in text
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ import simswarm
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import check_deploy, describe_moved_mounts
 from simswarm.analysis.audit.checks.findings import Finding, build_finding
+from simswarm.analysis.audit.checks.upgrades import describe_version_changes
 from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.transition import plan_transition
@@ -73,10 +74,11 @@ def deploy(folder: Path, old: dict, new: dict, cluster=None, nodes=None) -> Outc
     assert observation.refusal or not observation.incomplete_reason
     context = Context(transition.new, {Deploy(): observation}, Deploy())
     findings = [
-        build_finding(context, name, weakness, transition.build_scenario())
-        for name, weakness, _ in check_deploy(transition, observation)
+        build_finding(context, name, weakness, transition.build_scenario(images))
+        for name, weakness, _, images in check_deploy(transition, observation)
     ]
-    return Outcome(findings, [*transition.assumptions, *describe_moved_mounts(transition)])
+    assumptions = [*describe_moved_mounts(transition), *describe_version_changes(transition)]
+    return Outcome(findings, [*transition.assumptions, *assumptions])
 
 
 def assert_reproduced(outcome: Outcome, check: str, cause: str) -> None:
@@ -103,6 +105,7 @@ LOSSES = {
         with_db("app:1", ["rows:/files"]),
         "no longer mounted at /uploads",
     ),
+    "read-only": (stack(), with_db(volumes=[f"{ROWS}:ro"]), "rows is now mounted read-only"),
     "changed PGDATA": (stack(), with_db(environment={"PGDATA": f"{PGDATA}/16"}), "data/16 instead"),
     "PostgreSQL 18": (stack(), with_db("postgres:18", ["rows:/var/lib/postgresql"]), "18/docker"),
     "PostgreSQL 18 on the old mount": (stack(), with_db("postgres:18"), "18/docker"),
@@ -136,7 +139,28 @@ def test_a_change_that_parts_a_service_from_its_data_is_reported(tmp_path, case)
     assert_reproduced(deploy(tmp_path, old, new), "data-left-behind", cause)
 
 
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("postgres:16.4", "postgres:17"),
+        ("postgres:9.5", "postgres:9.6-alpine"),
+        ("postgres:16", "pgvector/pgvector:0.8.0-pg15"),
+    ],
+)
+def test_postgresql_refuses_the_data_of_another_major_version(tmp_path, old, new):
+    outcome = deploy(tmp_path, with_db(old), with_db(new))
+    assert_reproduced(outcome, "major-upgrade", "can't use the data directory")
+    assert outcome.findings[0].severity == "outage"
+
+
 HARMLESS = {
+    "image that upgrades": (stack(), with_db("pgautoupgrade/pgautoupgrade:17-alpine")),
+    "unknown version": (stack(), with_db("postgres:${TAG}")),
+    "private database": (with_db("shop/db:16"), with_db("shop/db:17")),
+    "new major version of a client": (
+        with_db(command="sleep infinity"),
+        with_db("postgres:17", command="sleep infinity"),
+    ),
     "new tag": (stack(), with_db("postgres:16.4")),
     "new tag without a pin": (with_db(on=()), with_db("postgres:16.4", on=())),
     "renamed key with the same name": (
@@ -164,6 +188,16 @@ def test_a_change_that_keeps_the_data_is_not_reported(tmp_path, case):
 
 
 ASSUMED = {
+    "major version of MySQL": (
+        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
+        with_db("mysql:9", ["rows:/var/lib/mysql"]),
+        "version 9 of db can use the data of version 8",
+    ),
+    "major version with a digest": (
+        stack(),
+        with_db(f"postgres:17@sha256:{'a' * 64}"),
+        "version 17 of db can use the data of version 16",
+    ),
     "added pin": (
         with_db(on=()),
         with_db("postgres:16.4", on=["node.hostname == m2"]),

@@ -18,8 +18,9 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
 from simswarm.analysis.audit.output.page.document import render_audit_page
 from simswarm.analysis.audit.output.text_report import TextReport
+from simswarm.analysis.audit.report import Threshold
 from simswarm.analysis.audit.services.profiles import build_profiles
-from simswarm.analysis.audit.summary import Threshold, summarize
+from simswarm.analysis.audit.summary import summarize
 from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE

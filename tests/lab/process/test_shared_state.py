@@ -69,6 +69,9 @@ def test_a_store_in_the_adapters_module_is_undecided(adapter, name):
 def test_a_store_in_a_library_that_is_imported_outside_main_is_undecided(tmp_path, monkeypatch):
     (tmp_path / "early.py").write_text("DATA = {}\ndef data(): return DATA\n")
     monkeypatch.syspath_prepend(tmp_path)
+    # This makes monkeypatch remove the module afterwards, even if the test fails.
+    monkeypatch.setitem(sys.modules, "early", None)
+    monkeypatch.delitem(sys.modules, "early")
     monkeypatch.setitem(globals(), "early", importlib.import_module("early"))
 
     class InLibrary(Store):
@@ -76,7 +79,6 @@ def test_a_store_in_a_library_that_is_imported_outside_main_is_undecided(tmp_pat
             return early.data()  # noqa: F821
 
     assert "`DATA`" in lab.hunt(InLibrary, **KILLS).why_undecided
-    del sys.modules["early"]
 
 
 def test_shared_state_is_noticed_even_if_the_run_ends_as_it_began():

@@ -6,6 +6,8 @@ from typing import Any
 
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.raft_membership import RaftMembership
+from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.objects import Node as NodeObject
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.wire.control import (
@@ -133,3 +135,36 @@ def test_mgr02_a_rejoining_member_keeps_its_id_with_the_new_address():
     listed = swarm.call("m1", ListNodes()).managers
     assert {one.name: one.raft_id for one in listed} == before
     assert [one.address for one in listed if one.name == "w2"] == ["elsewhere"]
+
+
+def up_with_three_managers() -> tuple[Swarm, RaftMembership, Member]:
+    """Return a swarm, the membership handler of its leader m1, and the member m3."""
+    swarm = up(managers=3, workers=1)
+    swarm.run(3 * SECOND)
+    manager = swarm.node("m1").manager
+    assert manager is not None
+    membership = manager._membership
+    return swarm, membership, next(one for one in membership.members if one.name == "m3")
+
+
+def test_a_change_of_address_is_confirmed_only_once_it_is_applied(monkeypatch):
+    swarm, membership, member = up_with_three_managers()
+    accepted = []
+    monkeypatch.setattr(membership, "_accept_join", lambda _, new: accepted.append(new.address))
+    # The calls below are outside of a step, where no timer can be set.
+    monkeypatch.setattr(membership, "_schedule_retry", lambda _: None)
+    membership.on_request("w1", JoinRaft(member.node_id, "m3", "elsewhere"))
+    membership.on_members_changed()
+    assert accepted == []
+    swarm.run(3 * SECOND)
+    assert accepted == ["elsewhere"]
+
+
+def test_a_change_of_address_is_refused_if_the_member_is_removed_first(monkeypatch):
+    swarm, membership, member = up_with_three_managers()
+    refused = []
+    monkeypatch.setattr(membership, "_refuse_join", lambda requester, *_: refused.append(requester))
+    membership.remove(member)
+    membership.on_request("w1", JoinRaft(member.node_id, "m3", "elsewhere"))
+    swarm.run(3 * SECOND)
+    assert refused == ["w1"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule
@@ -27,8 +28,28 @@ def find_acceptance_reason(
     for candidate in equivalent:
         for rule in rules:
             if _matches(rule, candidate):
-                return escape_for_single_line(" ".join(rule.reason.split()))
+                return escape_for_single_line(_normalize_reason(rule))
     return ""
+
+
+def find_inherited_rules(
+    finding: Finding,
+    rules: Sequence[AcceptanceRule],
+    old_service: str,
+    old_rules: Sequence[AcceptanceRule],
+) -> list[AcceptanceRule]:
+    """Return the rules for a finding that the old stack file had too, with the same reason.
+
+    Such a rule was written before the change, so it can't accept what the deploy causes. The rules
+    of a scenario have no older version.
+    """
+    earlier = replace(finding, service=old_service)
+    reasons = {_normalize_reason(rule) for rule in old_rules if _matches(rule, earlier)}
+    return [
+        rule
+        for rule in rules
+        if rule.place is not None and _matches(rule, finding) and _normalize_reason(rule) in reasons
+    ]
 
 
 def describe_unused_rules(
@@ -44,6 +65,10 @@ def describe_unused_rules(
     for place, check in unused.items():
         if place is not None:
             yield f"{place.file}:{place.line}: this acceptance matches no {check} finding"
+
+
+def _normalize_reason(rule: AcceptanceRule) -> str:
+    return " ".join(rule.reason.split())
 
 
 def _matches(rule: AcceptanceRule, finding: Finding) -> bool:

@@ -33,7 +33,11 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
     is_deploy = context.experiment == Release(name, "good")
     if storage.is_volume_missing and is_deploy and effect.update == "completed":
         yield _report_missing_volume(profile)
-    if effect.has_lost_data and storage.local and not storage.is_volume_missing:
+    # If every eligible node has a copy, a task that moves finds data, but also another writer.
+    has_copy_everywhere = profile.is_replicated and 1 < profile.tasks == len(profile.nodes)
+    if has_copy_everywhere and storage.local and name in effect.rivals:
+        yield _report_doubled_up_replicas(context, profile)
+    elif effect.has_lost_data and storage.local and not storage.is_volume_missing:
         yield _report_data_loss(context, profile)
     if isinstance(context.experiment, Partition) and name in effect.rivals:
         yield _report_isolated_writer(context, profile)
@@ -61,7 +65,12 @@ def _report_missing_volume(profile: Profile) -> Weakness:
         cause = "the data is on no volume of the service, so each new task starts empty"
     unchanged = f"services['{name}'].update_state != 'completed'"
     expectation = {"name": f"{name} keeps its container", "always": unchanged}
-    return Weakness("data-left-behind", message, cause, ("volumes",), expectation=expectation)
+    assumptions: tuple[str, ...] = ()
+    if data.image.needs_volume:
+        assumptions = ("its state is not disposable (applications.SERVICE.state)",)
+    return Weakness(
+        "data-left-behind", message, cause, ("volumes",), INDEFINITE, assumptions, expectation
+    )
 
 
 def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:
@@ -128,6 +137,17 @@ def _check_shared_directory(context: Context, profile: Profile) -> Weakness | No
         f"several tasks of {profile.name} write to {directory.location}, which can damage it",
         "each replica runs its own server on the same files",
         ("volumes",),
+        expectation={"data_kept": {"service": profile.name}},
+    )
+
+
+def _report_doubled_up_replicas(context: Context, profile: Profile) -> Weakness:
+    return Weakness(
+        "two-writers",
+        f"two tasks of {profile.name} can write to the same {profile.storage.local[0]}",
+        "while a node is unavailable, Swarm starts its task on a node that already runs one",
+        ("volumes",),
+        assumptions=list_node_assumptions(context, profile),
         expectation={"data_kept": {"service": profile.name}},
     )
 

@@ -10,6 +10,11 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from simswarm.analysis.audit.checks.upgrades import (
+    VersionChange,
+    build_refusing_image,
+    find_version_change,
+)
 from simswarm.analysis.audit.experiments.expectations import expect_data_kept
 from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect, Observation
@@ -33,6 +38,8 @@ class DeployWeakness(NamedTuple):
     service: str
     weakness: Weakness
     advice: str
+    images: Json | None = None
+    """The behavior of the new images that the finding's scenario needs to show the weakness."""
 
 
 def check_deploy(transition: Transition, observation: Observation) -> Iterator[DeployWeakness]:
@@ -151,8 +158,13 @@ def _check_data(transition: Transition, change: Change, effect: Effect) -> Itera
         return
     if change.leaves_old_server_running and change.before.name in effect.rivals:
         yield _report_two_servers(transition, change)
+    if (versions := find_version_change(change)) and versions.is_refused:
+        yield _report_major_upgrade(transition, change, versions)
     if abandoned := _find_abandoned_directory(change):
-        yield _report_abandoned_directory(transition, change, effect, abandoned)
+        if _is_now_read_only(change, abandoned):
+            yield _report_read_only_mount(transition, change, effect, abandoned)
+        else:
+            yield _report_abandoned_directory(transition, change, effect, abandoned)
     elif moved := find_moved_mount(change):
         if _is_same_program(change):
             yield _report_moved_mount(transition, change, effect, moved)
@@ -164,13 +176,15 @@ def _check_data(transition: Transition, change: Change, effect: Effect) -> Itera
 
 def _find_abandoned_directory(change: Change) -> DataDirectory | None:
     before, after = change.before.storage.data, change.after.storage.data
-    mounts = change.after.spec.task.container.mounts
     for directory in find_abandoned_directories(before, after):
-        mount = directory.location.mount
-        is_now_read_only = mount is not None and replace(mount, read_only=True) in mounts
-        if directory.is_exact or not is_now_read_only:
+        if directory.is_exact or not _is_now_read_only(change, directory):
             return directory
     return None
+
+
+def _is_now_read_only(change: Change, directory: DataDirectory) -> bool:
+    mount, mounts = directory.location.mount, change.after.spec.task.container.mounts
+    return mount is not None and replace(mount, read_only=True) in mounts
 
 
 def find_moved_mount(change: Change) -> DataDirectory | None:
@@ -235,6 +249,36 @@ def _report_abandoned_directory(
     return DeployWeakness(name, weakness, advice)
 
 
+def _report_read_only_mount(
+    transition: Transition, change: Change, effect: Effect, old: DataDirectory
+) -> DeployWeakness:
+    name = change.after.name
+    weakness = Weakness(
+        "data-left-behind",
+        f"after this deploy, {name} can't write its data in {old.path}",
+        f"the {_describe_location(old)} is now mounted read-only",
+        ("volumes",),
+        expectation=_expect_data_kept(transition, change, effect),
+    )
+    return DeployWeakness(name, weakness, "keep the mount writable")
+
+
+def _report_major_upgrade(
+    transition: Transition, change: Change, versions: VersionChange
+) -> DeployWeakness:
+    name, old, new = change.after.name, versions.old, versions.new
+    weakness = Weakness(
+        "major-upgrade",
+        f"after this deploy, {name} refuses to start",
+        f"PostgreSQL {new} can't use the data directory of PostgreSQL {old}",
+        ("image",),
+        assumptions=("nobody has migrated the data",),
+        expectation=_expect_no_new_task(change, f"{name} doesn't start on the data of {old}"),
+    )
+    advice = f"keep version {old}, or dump the data and restore it into a new volume for {new}"
+    return DeployWeakness(name, weakness, advice, build_refusing_image(transition, change))
+
+
 def _report_moved_mount(
     transition: Transition, change: Change, effect: Effect, old: DataDirectory
 ) -> DeployWeakness:
@@ -294,11 +338,16 @@ def _expect_data_kept(transition: Transition, change: Change, effect: Effect) ->
     if effect.has_lost_data:
         return expect_data_kept(transition.new, Deploy(), name)
     # `data_kept` follows one service, and accepts its files at any path in the container.
+    return _expect_no_new_task(change, f"{name} doesn't start without the data")
+
+
+def _expect_no_new_task(change: Change, title: str) -> Json:
+    name = change.after.name
     if change.is_renamed:
         condition = f"services['{name}'].running == 0"
     else:
         condition = f"services['{name}'].update_state == ''"
-    return {"name": f"{name} doesn't start without the data", "always": condition}
+    return {"name": title, "always": condition}
 
 
 def _report_two_servers(transition: Transition, change: Change) -> DeployWeakness:

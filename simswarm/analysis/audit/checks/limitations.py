@@ -65,7 +65,7 @@ def _explain_lost_quorum(setup: Setup, profile: Profile) -> str | None:
         return "a quorum needs three nodes to survive the failure of a node"
     members = [setup.profiles[name] for name in profile.quorum if name in setup.profiles]
     if all(member.storage.local and len(member.nodes) == 1 for member in members):
-        return "one failure takes down most quorum members; move a member with its data"
+        return "most quorum members can fail together; separate them, with their data"
     return None
 
 

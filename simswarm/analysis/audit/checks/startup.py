@@ -5,6 +5,7 @@ from __future__ import annotations
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness, format_seconds
+from simswarm.analysis.audit.services.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.sim.machine.health import predict_first_health_result
@@ -16,10 +17,11 @@ def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
     """Return a weakness for a global service that has no eligible node in a known cluster."""
     if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None
+    mistake = find_constraint_mistake(profile.spec)
     return Weakness(
         "never-starts",
-        f"{profile.name} cannot run on any node of this cluster",
-        NO_ELIGIBLE_NODE,
+        f"{profile.name} cannot run on any node{'' if mistake else ' of this cluster'}",
+        mistake.explanation if mistake else NO_ELIGIBLE_NODE,
         CONSTRAINTS_KEY,
         expectation={"at_end": f"services['{profile.name}'].running > 0"},
     )
@@ -35,6 +37,9 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
         )
     if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None
+    if mistake := find_constraint_mistake(profile.spec):
+        message = f"{name} cannot run on any node"
+        return Weakness("never-starts", message, mistake.explanation, CONSTRAINTS_KEY)
     message = f"{name} can't run all its tasks on this cluster"
     if profile.nodes:
         return Weakness("no-room", message, effect.pending, ("deploy", "resources"))

@@ -99,9 +99,11 @@ class Transition:
         expect += [expect_data_kept(self.new, experiment, name) for name in self.changes]
         return Job(format_scenario_data(self.build_scenario() | {"expect": expect}), names)
 
-    def build_scenario(self) -> Json:
-        """Return the deploy as a scenario without expectations."""
+    def build_scenario(self, images: Json | None = None) -> Json:
+        """Return the deploy as a scenario without expectations, with further `images` if given."""
         scenario, new = build_scenario(self.old, Deploy()), self.new.audit_input
+        if images:
+            scenario["images"] = scenario.get("images", {}) | images
         start = self.old.first_event_time
         events = [
             {"at": format_duration(start), "deploy": {"stack": new.stacks[stack.name]}}

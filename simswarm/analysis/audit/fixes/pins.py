@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Pin, Proposal
-from simswarm.analysis.audit.fixes.safety import IF_SERVER
+from simswarm.analysis.audit.fixes.safety import IF_SERVER, ONE_TASK_PER_COPY
 from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import count_required_nodes
@@ -28,6 +28,11 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
             "label only the node that runs the task now (docker service ps), and pin the service "
             "to that label; on any other node it starts empty"
         )
+        if len(pin.services) > 1:
+            description = (
+                f"label one node, and pin all of {', '.join(pin.services)} to it; if they run on "
+                "different nodes now (docker service ps), first merge their data on that node"
+            )
         keys = pin.keys
         tradeoff = [f"{name}, which reads the data, is pinned too" for name in pin.readers]
         if profile.quorum:
@@ -58,9 +63,7 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
             "them all to that node"
         )
     if profile.storage.is_store:
-        return Proposal(
-            "back up each task's data; then make each task a service, pinned to its node"
-        )
+        return Proposal(ONE_TASK_PER_COPY)
     return Proposal("merge the copies of the data; then use shared storage, or pin all tasks")
 
 

@@ -21,6 +21,7 @@ from simswarm.analysis.audit.fixes.safety import (
     IF_CAPACITY,
     IF_SERVER,
     IF_STATELESS,
+    ONE_TASK_PER_COPY,
     UNSAFE,
     is_capacity_unknown,
     is_data_safe_during_restart,
@@ -73,15 +74,13 @@ def _guard_against_restart(
     setup: Setup, profile: Profile, proposal: Proposal, *, gets_pin: bool
 ) -> Proposal:
     """Add the condition under which a change is safe, or turn the change into advice."""
-    if proposal.keys and profile.may_run_once:
-        return Proposal(f"{IF_SERVER}: {proposal.description}")
-    if not any(map(is_restart_triggering_key, proposal.keys)):
-        return proposal
-    if gets_pin:
-        return replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")
-    if is_data_safe_during_restart(setup, profile):
-        return proposal
-    return Proposal(f"{proposal.description}; {UNSAFE}")
+    may_run_again = bool(proposal.keys) and profile.may_run_once
+    if any(map(is_restart_triggering_key, proposal.keys)):
+        if gets_pin:
+            proposal = replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")
+        elif not is_data_safe_during_restart(setup, profile):
+            proposal = Proposal(f"{proposal.description}; {UNSAFE}")
+    return Proposal(f"{IF_SERVER}: {proposal.description}") if may_run_again else proposal
 
 
 def _withhold_if_input_is_missing(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:
@@ -113,6 +112,8 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
                 "pin each task to one node and fail over by hand, or use storage that only one "
                 "node can attach"
             )
+        case "two-writers" if profile.tasks > 1 and profile.storage.local:
+            return Proposal(ONE_TASK_PER_COPY)
         case "two-writers" if not isinstance(finding.experiment, Release):
             return Proposal("give each service its own volume or directory")
         case "two-writers" if profile.tasks > 1:

@@ -13,6 +13,7 @@ from simswarm.analysis.audit.fixes.proposal import HEALTH_TEST_KEY, YOUR_COMMAND
 from simswarm.analysis.audit.fixes.safety import (
     IF_CAPACITY,
     IF_STATELESS,
+    UNSAFE,
     is_capacity_unknown,
     is_data_safe_during_restart,
 )
@@ -31,6 +32,12 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
     can_overlap = not (
         profile.may_hold_state or needs_own_node or is_capacity_unknown(setup, profile)
     )
+    lacks_health_check = profile.route is not None and not profile.has_health_check
+    can_roll_back = not profile.storage.has_versioned_data
+    # Without a rollback, only a health check can keep requests away from the broken task.
+    needs_health_check = is_broken and lacks_health_check and not can_roll_back
+    if needs_health_check and not is_data_safe_during_restart(setup, profile):
+        return Proposal(f"a health check, which pauses the release; {UNSAFE}")
     proposal = _build_update_settings(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
     if proposal.needs_capacity and is_broken:
         fallback = _build_update_settings(setup, profile, is_broken=True, can_overlap=False)

@@ -56,6 +56,10 @@ class AuditInput:
     """The declarations in the stack files. `data` includes the part that affects runs."""
     missing: MissingInput = field(default_factory=MissingInput)
     """The variables and files for which `stacks` contains placeholders."""
+    skipped_files: Sequence[str] = ()
+    """The YAML files in the audited directories that were not taken for stacks."""
+    comparison_scope: Sequence[str] = ()
+    """With `--against`, the lines that say which stacks are compared, and which are not."""
 
     @property
     def name(self) -> str:

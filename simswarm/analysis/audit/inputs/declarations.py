@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import SequenceMatcher
 from typing import Any, get_args
 
 from pydantic import ValidationError
@@ -63,6 +64,8 @@ class StackDeclarations:
     """The last file that declares applications."""
     problems: list[Problem] = field(default_factory=list)
     """The errors. The invalid declarations are missing from the other fields."""
+    warnings: list[str] = field(default_factory=list)
+    """The keys that seem to be meant for the audit, but that it doesn't read."""
 
     def list_rules(self, scenario_settings: AuditSettings) -> list[AcceptanceRule]:
         """Return the rules of the stack files, followed by those of a scenario's `audit` key."""
@@ -100,10 +103,16 @@ def read_stack_declarations(reading: Reading) -> StackDeclarations:
             reader = _FileReader(source, stack, declarations)
             reader.read_settings()
             reader.read_labels()
+            reader.warn_about_ignored_keys()
     # The most specific rule gives the reason; among equal ones, that of the last file does.
     declarations.rules.reverse()
     declarations.rules.sort(key=lambda rule: len(rule.services or ()))
     return declarations
+
+
+def _resembles_settings_key(key: object) -> bool:
+    # The limit admits a typo, but not other extension keys such as `x-swarm`.
+    return SequenceMatcher(None, str(key).lower(), LOCKED).ratio() >= 0.85
 
 
 def _merge_sections(earlier: Json, later: Json) -> Json:
@@ -209,6 +218,24 @@ class _FileReader:
             namespace, _, rest = key.partition(".")
             if namespace == "simswarm" and did_you_mean(rest.partition(".")[0], ["accept"]):
                 yield (*path, step), key, value
+
+    def warn_about_ignored_keys(self) -> None:
+        """Warn about a misspelled or misplaced `x-simswarm`, which Docker accepts silently."""
+        parents: list[tuple[str, ...]] = [()]
+        for name in self._services:
+            parents += [("services", name), ("services", name, "deploy")]
+        for parent in parents:
+            keys = self._get_value(*parent)
+            for key in filter(_resembles_settings_key, keys if isinstance(keys, Mapping) else ()):
+                if parent:
+                    hint = f"move it to the top level of the file, as '{LOCKED}'"
+                    self._warn((*parent, key), f"'{key}' has no effect under a service; {hint}")
+                elif key != LOCKED:
+                    self._warn((key,), f"'{key}' has no effect; did you mean '{LOCKED}'?")
+
+    def _warn(self, path: Path, message: str) -> None:
+        place = self._source.document.place((*self._source.base, *path), key=True)
+        self._declarations.warnings.append(f"{place.file}:{place.line}: {message}")
 
     def _add_rule(
         self, check: Check, services: Sequence[str | None], reason: str, path: Path

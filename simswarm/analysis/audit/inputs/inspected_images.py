@@ -17,6 +17,7 @@ from simswarm.analysis.audit.inputs.origin import parse_minor_version
 from simswarm.extras import needed_by
 from simswarm.runner.results.result import Json
 from simswarm.scenario.mount_contents import classify_path
+from simswarm.scenario.service_data import find_service_data
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import ContainerSpec
@@ -52,6 +53,9 @@ def add_inspected_images(audit_input: AuditInput) -> AuditInput:
         key = find_matching_image_name(name, images)
         known = audit_input.scenario.image(name).override(find_known_image(name))
         users = [container for container in containers.values() if container.image == name]
+        for service, container in containers.items():
+            if known.holds is None and container.image == name:  # A mount may reveal a database.
+                known = find_service_data(service, container, audit_input.scenario).image
         images[key] = (
             _describe_data(config, known) | _describe_stop(config, users) | images.get(key, {})
         )

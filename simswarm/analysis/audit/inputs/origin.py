@@ -53,6 +53,17 @@ class StackOrigin:
             return self.locate_key(service)
         return source.document.place(full_path, key=True)
 
+    def locate_item(self, service: str, keys: Sequence[str], item: str) -> Place:
+        """Return the source location of an item in a service's list, or else of the list."""
+        for source in self.sources:
+            path = (*source.base, "services", self.keys[service], *keys)
+            items = source.document.data
+            for key in path:
+                items = items.get(key) if isinstance(items, Mapping) else None
+            if isinstance(items, list) and item in items:
+                return source.document.place((*path, items.index(item)))
+        return self.locate_key(service, *keys)
+
 
 def build_stack_origin(stack: Stack, loaded: LoadedStack) -> StackOrigin:
     """Return the origin of one of a scenario's initial stacks."""

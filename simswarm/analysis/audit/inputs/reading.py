@@ -232,7 +232,8 @@ def _add_declarations(audit_input: AuditInput, reading: Reading, *, is_older: bo
                 return audit_input
             problems = (problem for problem in errors.problems if problem.is_error)
             raise ScenarioErrors(map(declarations.locate_problem, problems)) from None
-    return replace(audit_input, data=data, declarations=declarations)
+    warnings = (*audit_input.warnings, *declarations.warnings)
+    return replace(audit_input, data=data, declarations=declarations, warnings=warnings)
 
 
 def _list_initial_node_events(scenario: Scenario) -> Iterator[Json]:

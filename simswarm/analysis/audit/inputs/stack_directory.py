@@ -1,7 +1,7 @@
 """Finds the stack files in a directory.
 
 Invariant: no file that may be a stack is skipped silently, because the audit would then pass
-without it. It is audited, or is reported as an error, or gets a warning.
+without it. It is audited, or is reported as an error, or is named in the assumptions.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 from simswarm.analysis.audit.inputs.override_header import is_override_file
 from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
-from simswarm.files.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import protecting_inputs, real_path
 from simswarm.scenario.text.confinement import build_file_allowlist
 from simswarm.scenario.text.files import read_text
@@ -22,6 +22,16 @@ from simswarm.swarm.base.errors import ScenarioError
 
 _SERVICES_KEY = re.compile(r"""(^|[{,]\s*)["']?services["']?\s*:""", re.MULTILINE)
 """Matches the top-level key `services` in a file that can't be parsed."""
+_OTHER_STACK_KEYS = frozenset({"version", "volumes", "networks", "secrets", "configs"})
+
+
+def list_yaml_files(directory: Path) -> list[Path]:
+    """Return the YAML files in a directory, without those in its subdirectories."""
+    return sorted(
+        path
+        for path in directory.iterdir()
+        if path.suffix.lower() in (".yml", ".yaml") and not path.is_dir()
+    )
 
 
 def find_stack_files(
@@ -32,13 +42,10 @@ def find_stack_files(
     Subdirectories are not searched.
 
     Raises:
-        ScenarioError: A YAML file is unreadable or outside the project, or there is no stack file.
+        ScenarioError: A YAML file is unreadable or outside the project, a stack file misspells
+            `services`, or there is no stack file.
     """
-    candidates = [
-        path
-        for path in directory.iterdir()
-        if path.suffix.lower() in (".yml", ".yaml") and not path.is_dir()
-    ]
+    candidates = list_yaml_files(directory)
     if not allow_outside_files:
         build_file_allowlist((), candidates)  # refuses links out of the project
     found: dict[Path, Path] = {}
@@ -75,9 +82,31 @@ def _is_stack_file(path: Path, warn: Callable[[str], None]) -> bool:
     data = parse_stack_file(path)
     if data is None:  # Loading it reports the error. Templates and the like don't match.
         return _SERVICES_KEY.search(read_text(path)[0]) is not None
-    if "services" not in data or "simswarm" in data:
+    if "simswarm" in data:
+        return False
+    if "services" not in data:
+        _reject_misspelled_services(path, data)
         return False
     if isinstance(data["services"], list):  # as in .gitlab-ci.yml
         warn(f"warning: skipped {path}: its 'services' is a list, so it is not a stack file")
         return False
     return True
+
+
+def _reject_misspelled_services(path: Path, data: Mapping[str, Any]) -> None:
+    """Raise an error if a file would be a stack but for the spelling of `services`.
+
+    The spelling alone proves nothing: many configuration files have a key `service` or `server`.
+    """
+    for key, section in data.items():
+        hint = did_you_mean(str(key).lower(), ["services"])
+        if not hint or str(key).startswith("x-") or not isinstance(section, Mapping):
+            continue
+        entries = [entry for entry in section.values() if isinstance(entry, Mapping)]
+        others = {name for name in data if name != key and not str(name).startswith("x-")}
+        has_stack_keys = bool(others) and others <= _OTHER_STACK_KEYS
+        has_image = any("image" in entry for entry in entries)
+        if has_image or (has_stack_keys and len(entries) == len(section)):
+            document = StackDocument(*read_text(path), client(NEWEST_CLIENT))
+            message = f"unknown key '{key}' in what looks like a stack file"
+            raise ScenarioErrors([document.problem("E101", message, (key,), hint, key=True)])

@@ -7,7 +7,7 @@ import posixpath
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.paths import StackPaths
@@ -17,11 +17,13 @@ from simswarm.analysis.audit.inputs.stack_names import (
     adopt_names_from_networks,
     choose_stack_names,
 )
+from simswarm.analysis.audit.inputs.stray_overrides import reject_stray_overrides
 from simswarm.files.userfiles import real_path
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.secrets_configs import Namespace
 from simswarm.scenario.text.confinement import build_file_allowlist
+from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 
 Warn = Callable[[str], None]
@@ -30,11 +32,40 @@ Stacks: TypeAlias = Files | Mapping[str, Files]
 """The stacks in a Python call: a file or directory, files to merge, or the files by stack name."""
 
 
+class OldStacks(NamedTuple):
+    """The stacks given with `--against`."""
+
+    matched: StackPaths
+    """The older versions of the current stacks; empty if there is none."""
+    unmatched: Sequence[Path] = ()
+    """The first file of each old stack that has no current version."""
+
+
+def split_file_list(text: str) -> tuple[Path, ...]:
+    """Split `a.yml,b.yml` into its files, as Docker does for the value of `-c`.
+
+    Raises:
+        ScenarioError: A file name is empty.
+    """
+    if os.path.exists(text):
+        return (Path(text),)
+    names = text.split(",")
+    if not all(name.strip() for name in names):
+        raise ScenarioError(
+            f"'{text}' contains an empty file name; to merge files, join them with a comma and "
+            "no space: a.yml,b.yml"
+        )
+    return tuple(map(Path, names))
+
+
 def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
     """Convert the stacks in a Python call to arguments."""
     arguments = []
     for name, files in stacks.items() if isinstance(stacks, Mapping) else [("", stacks)]:
-        paths = (Path(files),) if isinstance(files, str | Path) else tuple(map(Path, files))
+        if isinstance(files, str):
+            paths = split_file_list(files)
+        else:
+            paths = (files,) if isinstance(files, Path) else tuple(map(Path, files))
         if not paths:
             raise ScenarioError("expected a stack file, but the list of files is empty")
         arguments.append(StackArgument(paths, name))
@@ -52,6 +83,7 @@ def select_stacks(
     stacks = _expand_directories(arguments, options, warn)
     if len(stacks) == 1:
         return stacks[0].paths
+    reject_stray_overrides(stacks)
     names = adopt_names_from_networks(stacks, choose_stack_names(stacks))
     # Stacks share a relative bind mount exactly if it is the same directory in the checkout.
     directories = [Path(os.path.abspath(stack.paths[0])).parent for stack in stacks]
@@ -65,22 +97,25 @@ def select_stacks(
 
 def select_old_stacks(
     arguments: Sequence[StackArgument], current: StackPaths, options: InputOptions, warn: Warn
-) -> StackPaths:
+) -> OldStacks:
     """Return the older versions of the `current` stacks, with the names and directories of those.
 
     Stacks are matched by name. The remaining ones are matched in order, if their numbers agree.
+    An empty file stands for a file that didn't exist yet.
 
     Raises:
         ScenarioError: A file or a name is invalid, or no old stack matches a current one.
     """
     stacks = _expand_directories(arguments, options, warn)
+    if not any(_drop_empty_files(stack.paths) for stack in stacks):
+        return OldStacks(())
     if not isinstance(current, Mapping) and len(stacks) == 1:
-        return stacks[0].paths
+        return OldStacks(_drop_empty_files(stacks[0].paths))
     old = dict(zip(choose_stack_names(stacks), stacks, strict=True))
     if not isinstance(current, Mapping):
         (name,) = choose_stack_names([StackArgument(tuple(current))])
         _require_match(old.keys() & {name}, old, [name])
-        return old[name].paths
+        return OldStacks(_drop_empty_files(old[name].paths), _list_unmatched(old, [name]))
     matched = _match_by_name(old, current)
     spare = [name for name in old if name not in matched.values()]
     added = [name for name in current if name not in matched]
@@ -90,15 +125,24 @@ def select_old_stacks(
             warn(f"note: comparing the stack {name} with {old[old_name].paths[0]}")
     else:
         _require_match(matched, old, list(current))
-        for name in spare:
-            warn(f"warning: ignored {old[name].paths[0]}: no current stack is named {name}")
-        for name in added:
-            warn(f"warning: the stack {name} has no older version, so all its findings are new")
-    return {
-        name: replace(files, paths=old[matched[name]].paths)
+    older = {
+        name: replace(files, paths=paths)
         for name, files in current.items()
-        if name in matched
+        if name in matched and (paths := _drop_empty_files(old[matched[name]].paths))
     }
+    return OldStacks(older, _list_unmatched(old, matched.values()))
+
+
+def _drop_empty_files(paths: Sequence[Path]) -> tuple[Path, ...]:
+    return tuple(path for path in paths if read_text(path)[0].strip())
+
+
+def _list_unmatched(old: Mapping[str, StackArgument], matched: Collection[str]) -> list[Path]:
+    return [
+        stack.paths[0]
+        for name, stack in old.items()
+        if name not in matched and _drop_empty_files(stack.paths)
+    ]
 
 
 def _match_by_name(

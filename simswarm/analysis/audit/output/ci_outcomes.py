@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.analysis.audit.report import Report
-from simswarm.analysis.audit.summary import Threshold
+from simswarm.analysis.audit.report import Report, Threshold
 from simswarm.report.pipeline import Outcome, Status
 from simswarm.swarm.base.words import plural
 
@@ -21,12 +20,16 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         message = f"{finding.message}: {finding.cause}"
         proposal = entry.fix.description if entry.fix else entry.advice
         if entry.accepted:
-            yield Outcome(name, "skipped", f"accepted: {entry.accepted}", finding.place)
+            effect = f" ({finding.message})" if entry.is_caused_by_deploy else ""
+            yield Outcome(name, "skipped", f"accepted: {entry.accepted}{effect}", finding.place)
         elif not (entry.is_actionable or threshold.is_strict):
             yield Outcome(name, "skipped", f"limitation: {message}; {proposal}", finding.place)
         else:
             status: Status = "failed" if threshold.is_exceeded_by(entry) else "warning"
-            message = f"{finding.severity}: {message}" + (f"\nfix: {proposal}" if proposal else "")
+            message = f"{finding.severity}: {message}"
+            if proposal:
+                label = "fix" if entry.is_actionable or entry.fix else "limitation"
+                message += f"\n{label}: {proposal}"
             yield Outcome(name, status, message, finding.place)
     for number, reason in enumerate(report.unchecked, 1):
         yield Outcome(f"not checked {number}", "undecided", reason)

@@ -70,12 +70,15 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
         remarks += ["First label the node that has the data; elsewhere, a service starts empty."]
         remarks += ["A second deployment of this stack needs labels of its own: rename them."]
     commands = format_label_commands(pins, nodes, has_full_names=bool(origin.name))
-    remarks += [f"  {line}" for line in (*commands, deploy)]
+    services = origin.select(changes.override)
+    if services:
+        remarks += [f"  {line}" for line in (*commands, deploy)]
+    else:
+        remarks += ["This file contains no fix, so you don't need to deploy it."]
     remarks += format_manual_edits(changes, [origin])
     lines = [f"# {' '.join(line.splitlines())}" for line in remarks]
     if origin.version is not None:
         lines.append(f'version: "{origin.version}"')
-    services = origin.select(changes.override)
     return "\n".join((*lines, *format_yaml_block({"services": services}))) + "\n"
 
 

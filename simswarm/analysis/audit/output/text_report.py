@@ -139,7 +139,8 @@ class TextReport:
 
         summary = self.summary
         for group in summary.limitations:
-            yield from self._wrap("limit   ", describe(group, group.entries[0].advice))
+            text = group.entries[0].advice + ("" if group.is_new else " (not new)")
+            yield from self._wrap("limit   ", describe(group, text))
         if (brief := summary.brief_downtimes) is not None:
             checks = ", ".join(brief.checks)
             yield from self._wrap("note    ", f"see the table for brief downtimes [{checks}]")
@@ -147,6 +148,11 @@ class TextReport:
             yield from self._wrap("not new ", describe(group, SEVERITY_NOUNS[group.severity]))
         for group in summary.accepted:
             yield from self._wrap("accepted ", describe(group, group.entries[0].accepted))
+            # The reason may have been written for another risk, so show what it now covers.
+            for entry in group.entries:
+                if entry.is_caused_by_deploy:
+                    finding = entry.finding
+                    yield from self._wrap(f"{_INDENT} ", f"{finding.message}: {finding.cause}")
 
     def _format_assumptions(self, entries: Iterable[Entry]) -> list[str]:
         assumptions = (text for entry in entries for text in entry.finding.assumptions)

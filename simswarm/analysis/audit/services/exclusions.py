@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.lifetime import infer_short_lived_reason, runs_server_command
+from simswarm.analysis.audit.services.lifetime import (
+    infer_short_lived_reason,
+    runs_one_off_command,
+    runs_server_command,
+)
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.analysis.audit.services.storage import Storage
 from simswarm.runner.results.result import Json
@@ -35,14 +39,17 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
 
 
 def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
-    """Return the services without data that appear to be one-off or periodic jobs, with reasons."""
+    """Return the services that appear to be one-off or periodic jobs, with reasons."""
     services, reasons = Services(audit_input.scenario), {}
     for name, profile in build_profiles(audit_input).items():
         if audit_input.is_declared_one_shot(name) is not None:
             continue
         service = services.by_name[name]
         has_data = _has_persistent_data(audit_input, service, profile.storage)
-        if profile.route is None and not has_data and (reason := infer_short_lived_reason(service)):
+        reason = infer_short_lived_reason(service, profile.storage.data)
+        # A command such as `chown` or `pg_dump` works on the data of another service.
+        is_certain = runs_one_off_command(service.spec.task.container)
+        if profile.route is None and reason and (is_certain or not has_data):
             reasons[name] = reason
     return reasons
 

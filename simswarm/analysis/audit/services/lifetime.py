@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 
 from simswarm.scenario.inference import ONE_SHOT, find_service_references
+from simswarm.scenario.service_data import ServiceData
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import MINUTE
 from simswarm.swarm.model.specs import (
@@ -40,10 +41,17 @@ _ONE_OFF_FLAGS = re.compile(
 
 _ONE_OFF_COMMAND = re.compile(
     r"(^|[\s/])(loaddata|dumpdata|collectstatic|createsuperuser|certonly|pg_dump(all)?|pg_restore"
-    r"|mysqldump|mongo(dump|restore|import)|(alembic|db) upgrade|(db|doctrine):[\w:]+"
+    r"|chown|chmod|mysqldump|mongo(dump|restore|import)|(alembic|db) upgrade|(db|doctrine):[\w:]+"
     r"|(import|restore|load)([_-](data|fixtures|db))?(\.(py|sh|js|rb|php))?)([\s;\"']|$)"
 )
 """Programs and subcommands that are known to exit when their work is done."""
+_DATABASE_CLIENT = re.compile(
+    r"(^|[\s/\"'])(psql|createdb|createuser|mysql(admin)?|mariadb|mongo(sh)?|cqlsh|sqlcmd|influx"
+    r"|(redis|valkey|keydb)-cli|clickhouse-client|cypher-shell|etcdctl|rabbitmq(ctl|admin))\s"
+)
+_KEEPS_RUNNING = re.compile(r"\b(while (?!!)|(watch|crond?|tail|infinity|monitor|p?subscribe)\b)")
+_DAEMON_HINT = re.compile(r"^\S*(node|dockerd)-exporter|\s--?[\w.-]*(listen|storage\.tsdb)")
+"""Images and flags that make sense only for a program that keeps running."""
 _ENDLESS_LOOP = re.compile(r"\bwhile (true|:)\s*[;\n](?!.*\b(break|exit)\b)", re.DOTALL)
 _LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
 
@@ -101,9 +109,9 @@ def may_run_once(
         is_exposed: True if it publishes a port or is behind a proxy.
         has_server_image: True if its image is a well-known server.
     """
-    restart, health = _get_restart_policy(service), service.spec.task.container.health
-    is_limited = restart.condition != RestartCondition.ANY or restart.max_attempts > 0
-    if not is_limited and not _is_periodic(restart):
+    container = service.spec.task.container
+    restart, health = _get_restart_policy(service), container.health
+    if not _is_limited(restart) and not _is_periodic(restart):
         return False
     if ONE_SHOT.search(service.short_name):
         return True
@@ -117,8 +125,9 @@ def may_run_once(
     if runs_server_command(service):
         has_health_check = health is not None and not health.is_off
         has_replicas = (get_desired_task_count(service.spec.mode) or 0) > 1
-        return not (is_exposed or is_called or has_server_image or has_health_check or has_replicas)
-    container = service.spec.task.container
+        is_daemon = _DAEMON_HINT.search(" ".join((container.image, *container.args))) is not None
+        signs = (is_exposed, is_called, has_server_image, has_health_check, has_replicas, is_daemon)
+        return not any(signs)
     command = " ".join((*container.command, *container.args))
     if (
         ONE_SHOT.search(command)
@@ -135,11 +144,13 @@ def may_run_once(
     return not (service.ports or is_called or (is_exposed and has_own_labels))
 
 
-def infer_short_lived_reason(service: KnownService) -> str | None:
+def infer_short_lived_reason(service: KnownService, data: ServiceData) -> str | None:
     """Return the reason why a service appears to be short-lived, or None if there is none."""
     restart, container = _get_restart_policy(service), service.spec.task.container
     if _is_periodic(restart):
         return "seems to be a periodic job"
+    if _is_limited(restart) and not service.ports and _runs_database_client(container, data):
+        return "seems to run once"
     if restart.condition == RestartCondition.ANY:
         return None
     if runs_one_off_command(container):
@@ -147,6 +158,18 @@ def infer_short_lived_reason(service: KnownService) -> str | None:
     words = " ".join((service.short_name, *(() if container.health else container.args)))
     is_never_restarted = restart.condition == RestartCondition.NONE and container.health is None
     return "seems to run once" if is_never_restarted or ONE_SHOT.search(words) else None
+
+
+def _runs_database_client(container: ContainerSpec, data: ServiceData) -> bool:
+    """Return True if the image of a database runs its client instead, and not in a loop."""
+    if data.runs_server or data.image.holds not in ("database", "store"):
+        return False
+    script = " ".join((*container.command, *container.args))
+    return _DATABASE_CLIENT.search(script) is not None and not _KEEPS_RUNNING.search(script)
+
+
+def _is_limited(restart: RestartPolicy) -> bool:
+    return restart.condition != RestartCondition.ANY or restart.max_attempts > 0
 
 
 def _get_restart_policy(service: KnownService) -> RestartPolicy:

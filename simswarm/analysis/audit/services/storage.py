@@ -16,7 +16,8 @@ from simswarm.scenario.mount_contents import classify_mount
 from simswarm.scenario.service_data import ServiceData, find_service_data
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.specs import Mount
+from simswarm.swarm.model.specs import ContainerSpec, Mount
+from simswarm.worlds.sim.machine.known_images import KnownImage
 
 _APPEND_ONLY = re.compile(r"""--appendonly\s+["']?yes""")
 """The flag with which Redis is told to keep every write, and so is more than a cache."""
@@ -133,8 +134,21 @@ def _must_keep_data(service: KnownService, data: ServiceData) -> bool:
     if not data.runs_server or "arbiter" in service.name:  # An arbiter only votes.
         return False
     container = service.spec.task.container
+    if data.image.needs_volume:
+        return not _is_volume_optional(data.image, container)
     is_persistent = _APPEND_ONLY.search(" ".join((*container.command, *container.args)))
     return data.image.holds in ("database", "files") or bool(is_persistent and data.unmounted)
+
+
+def _is_volume_optional(image: KnownImage, container: ContainerSpec) -> bool:
+    """Return True if a container's settings may keep its state elsewhere, or recreate it."""
+    settings = (
+        *container.env,
+        *(mount.target for mount in container.mounts),
+        *(reference.file or "" for reference in (*container.configs, *container.secrets)),
+    )
+    patterns = filter(None, (image.external_database, image.volume_optional_with))
+    return any(re.match(pattern, setting) for pattern in patterns for setting in settings)
 
 
 def _list_local_data(locations: Iterable[Location]) -> tuple[Data, ...]:

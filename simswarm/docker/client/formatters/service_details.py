@@ -145,8 +145,10 @@ def _format_mounts(mounts: Sequence[Json]) -> list[str]:
 
 
 def _format_file_references(kind: str, references: Sequence[Json]) -> list[str]:
-    lines = [f"{kind}s:"] if references else []
-    for reference in references:
+    # The config of a credential spec has a `Runtime` target instead of a file.
+    files = [reference for reference in references if "File" in reference]
+    lines = [f"{kind}s:"] if files else []
+    for reference in files:
         lines += [
             f" Target:\t{reference['File']['Name']}",
             f"  Source:\t{reference[f'{kind}Name']}",

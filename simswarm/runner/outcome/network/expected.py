@@ -112,17 +112,9 @@ def _find_conflicts(
         for subject in (first.virtual_ip, *ports):
             yield subject, Quirk.SHARED_VIRTUAL_IP
     else:
-        shared = set(map(parse_port_number, first.ports)) & set(
-            map(parse_port_number, second.ports)
-        )
-        for port in ports:
-            if parse_port_number(port) in shared:
+        for port in first.ports:
+            if port in second.ports:
                 yield port, Quirk.SHARED_VIRTUAL_IP
-
-
-def parse_port_number(port: str) -> int:
-    """Return the number of a port such as `8000/tcp`."""
-    return int(port.partition("/")[0])
 
 
 def get_overlay_attachments(task: Task) -> list[Attachment]:

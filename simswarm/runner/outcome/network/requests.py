@@ -18,12 +18,10 @@ from simswarm.runner.outcome.network.expected import (
     Differences,
     ExpectedTables,
     get_overlay_attachments,
-    parse_port_number,
 )
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.gossip_tables import (
     build_task_facts,
-    get_ingress_ports,
     get_ip_address,
     get_virtual_ip,
 )
@@ -32,6 +30,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import Task
+from simswarm.swarm.model.specs import Port, list_tcp_ports
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.traffic.exchange import Exchange, RequestContext, RequestSpec
@@ -140,10 +139,9 @@ class RequestsSucceed(OutcomeCheck):
         targets: defaultdict[tuple[str, Destination, bool], list[Task]] = defaultdict(list)
         for id, node in nodes.items():
             task = self._expected.tasks[id]
-            for port in task.endpoint.ports if task.endpoint else ():
-                if port.mode == "host":
-                    local = PublishedPort(service, "host", port.published or port.target)
-                    yield _ServiceRoute(node, local, ("",), is_balanced=True)
+            for port in _list_request_ports(task, "host"):
+                local = PublishedPort(service, "host", port.published or port.target)
+                yield _ServiceRoute(node, local, ("",), is_balanced=True)
             for key in dict.fromkeys(self._find_destinations(task)):
                 targets[key].append(task)
         for (network, to, is_balanced), tasks in targets.items():
@@ -175,13 +173,18 @@ class RequestsSucceed(OutcomeCheck):
         for attachment in get_overlay_attachments(task):
             network = attachment.network_id
             if attachment.name == INGRESS:
-                for port in get_ingress_ports(task):
-                    yield network, PublishedPort(service, "ingress", parse_port_number(port)), True
+                for port in _list_request_ports(task, "ingress"):
+                    yield network, PublishedPort(service, "ingress", port.published), True
                 continue
             is_balanced = bool(get_virtual_ip(task, network))
             if self.view.committed.resolve_dns_name(service, (network,)) == [service]:
                 yield network, Name(service, (network,)), is_balanced
                 yield network, Name(f"tasks.{service}", (network,)), False
+
+
+def _list_request_ports(task: Task, mode: str) -> list[Port]:
+    ports = list_tcp_ports(task.endpoint.ports if task.endpoint else ())
+    return [port for port in ports if port.mode == mode]
 
 
 def _are_tables_correct(comparison: Differences, network: str, entry_keys: set[str]) -> bool:

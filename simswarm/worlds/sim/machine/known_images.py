@@ -52,6 +52,14 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """
     needs_manual_upgrade: bool = False
     """True if a new major version may refuse to start on the data of an older one."""
+    refuses_other_versions: bool = False
+    """True if the server never starts on the data of another major version, like PostgreSQL."""
+    needs_volume: bool = False
+    """True if the program's state is not disposable, although it is no database."""
+    volume_optional_with: str | None = None
+    """A regular expression for the variables (`NAME=value`) and mounted paths with which the state
+    may be kept elsewhere or be recreated. Like `external_database`, they lift `needs_volume`.
+    """
     in_memory_command: str | None = None
     """A regular expression for the commands with which the server writes no data to disk."""
     has_directory_per_hostname: bool = False
@@ -107,7 +115,7 @@ def find_known_versions(image: str) -> tuple[KnownImage, ...]:
         return (_find_similar_program(name.rpartition("/")[2]),)
     if name != full_name:
         entries = [_as_custom_build(entry) for entry in entries]
-    version = _parse_major_version(image)
+    version = parse_major_version(image)
     if version is None:
         return tuple(entries)
     return (
@@ -125,7 +133,7 @@ def _find_similar_program(program: str) -> KnownImage:
         if patterns is None:
             patterns = tuple(name.rpartition("/")[2] for name in entry.names)
         if any(fnmatchcase(program, pattern) for pattern in patterns):
-            return replace(_as_custom_build(entry), data=(), volumes=())
+            return replace(_as_custom_build(entry), data=(), volumes=(), needs_volume=False)
     return KnownImage()
 
 
@@ -135,7 +143,8 @@ def _as_custom_build(entry: KnownImage) -> KnownImage:
     return replace(entry, holds=holds, is_web_server=False, command=(), needs_manual_upgrade=False)
 
 
-def _parse_major_version(image: str) -> int | None:
+def parse_major_version(image: str) -> int | None:
+    """Return the major version that an image's tag names, if any."""
     tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
     # The tag of a PostgreSQL extension, such as `2.17.2-pg16`, starts with its own version.
     version = re.search(r"\bpg([0-9]{1,4})", tag) or re.match(r"v?([0-9]{1,4})", tag)

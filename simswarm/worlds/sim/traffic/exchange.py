@@ -29,6 +29,7 @@ from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.network.links import ARP_INTERVAL
 from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
+from simswarm.worlds.sim.traffic.arp import ArpCache
 from simswarm.worlds.sim.traffic.requests import (
     NO_ROUTE,
     REFUSED,
@@ -120,7 +121,7 @@ class ServerLookup(Protocol):
         """Return the tables by which a node forwards packets; None if it has none."""
         ...
 
-    def neighbours(self, route: Route) -> set[str]:
+    def get_arp_cache(self, route: Route) -> ArpCache:
         """Return the ARP cache of the container at the end of a route; empty if there is none."""
         ...
 
@@ -469,8 +470,8 @@ class Exchange:
             ):
                 tables = self._choose_route()
                 yield from self._resolve_destination_node(tables)
-                neighbours = self._servers.neighbours(self._route)
-                path = Path(self._world, self.spec.node, tables, self._route, neighbours)
+                arp_cache = self._servers.get_arp_cache(self._route)
+                path = Path(self._world, self.spec.node, tables, self._route, arp_cache)
                 if self._is_packet_delivered(
                     path.find_forward_loss_cause() or path.find_backward_loss_cause()
                 ):

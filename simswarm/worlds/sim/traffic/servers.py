@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
@@ -28,6 +28,7 @@ from simswarm.worlds.sim.distributions import Draws, sampler
 from simswarm.worlds.sim.machine.containers import LOST, Container
 from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.traffic.applications import Call, Directory
+from simswarm.worlds.sim.traffic.arp import ArpCache, SharedArpCache
 from simswarm.worlds.sim.traffic.exchange import (
     Connection,
     ConnectionPool,
@@ -53,19 +54,6 @@ MAX_CALL_DEPTH = 32
 """The maximum depth of nested calls. A deeper chain is treated as a cycle."""
 
 
-@dataclass(slots=True, eq=False)
-class _ArpCache:
-    """The addresses of the callers to which a node's containers on one network have responded.
-
-    Simplified: entries never expire, and the containers share the cache until the last one exits.
-    In Linux each container has its own, but then too many requests would fail, because gaps in the
-    peer tables are more frequent here than on real engines (see `docs/model-card.md`).
-    """
-
-    addresses: set[str] = field(default_factory=set)
-    containers: int = 0
-
-
 class Servers:
     """The registry of the simulated application servers in all containers."""
 
@@ -77,8 +65,10 @@ class Servers:
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
-        self._arp_caches: defaultdict[tuple[str, str], _ArpCache] = defaultdict(_ArpCache)
+        self._arp_caches: defaultdict[tuple[str, str], SharedArpCache] = defaultdict(SharedArpCache)
         """By node and network."""
+        self.arp_borrowers: set[str] = set()
+        """The services of which a task has responded only through another container's ARP entry."""
         self._tables: dict[str, NodeNetworks] = {}
         """The last known routing tables of each node."""
 
@@ -106,9 +96,12 @@ class Servers:
         """Create and register the server of a starting container."""
         server = Server(self, node, container, self._entropy.fork(container.config.task))
         self._by_service[server.service][server] = None
+        on_borrow = partial(self.arp_borrowers.add, server.service)
         for network, address in server.addresses.items():
             self._by_address[node, network, address] = server
-            self._arp_caches[node, network].containers += 1
+            shared = self._arp_caches[node, network]
+            shared.containers += 1
+            server.arp_caches[network] = ArpCache(shared, on_borrow)
         self.get_forwarding_tables(node)
         return server
 
@@ -137,11 +130,10 @@ class Servers:
         )
         return self._tables.get(node) if has_survivors else None
 
-    def neighbours(self, route: Route) -> set[str]:
+    def get_arp_cache(self, route: Route) -> ArpCache:
         """Return the ARP cache of the container at the end of a route; empty if there is none."""
-        if (route.node, route.network, route.address) not in self._by_address:
-            return set()
-        return self._arp_caches[route.node, route.network].addresses
+        server = self._by_address.get((route.node, route.network, route.address))
+        return ArpCache() if server is None else server.arp_caches[route.network]
 
     def is_in_use(self, route: Route) -> bool:
         """Return True if the route's IP address is assigned to a container on any node."""
@@ -252,6 +244,8 @@ class Server:
             if attachment.addresses
         }
         """The task's IP address on each network, by network id."""
+        self.arp_caches: dict[str, ArpCache] = {}
+        """By network id; `Servers.start` creates them."""
         aliases = [alias for attachment in attachments for alias in attachment.aliases]
         self.names = frozenset(name.lower() for name in (config.service, *aliases))
         self._networks = tuple(

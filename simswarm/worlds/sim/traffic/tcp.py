@@ -21,6 +21,7 @@ from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
+from simswarm.worlds.sim.traffic.arp import ArpCache
 from simswarm.worlds.sim.traffic.requests import Route
 from simswarm.worlds.sim.traffic.routing import find_node_by_address
 from simswarm.worlds.sim.world import World
@@ -72,13 +73,13 @@ class Path:
     if it gets through.
     """
 
-    __slots__ = ("_back", "_entry", "_forward", "_neighbours", "_target", "route", "tables")
+    __slots__ = ("_arp_cache", "_back", "_entry", "_forward", "_target", "route", "tables")
 
     def __init__(
-        self, world: World, entry: str, tables: NodeNetworks, route: Route, neighbours: set[str]
+        self, world: World, entry: str, tables: NodeNetworks, route: Route, arp_cache: ArpCache
     ) -> None:
-        """Create a path. `neighbours` is the ARP cache of the container at the end of the route."""
-        self.route, self._neighbours = route, neighbours
+        """Create a path. `arp_cache` belongs to the container at the end of the route."""
+        self.route, self._arp_cache = route, arp_cache
         self.tables = tables
         """The entry node's routing tables. A restart of the node replaces them with a new object.
         """
@@ -141,11 +142,16 @@ class Path:
         # Without dockerd the kernel keeps the entries that it has.
         if not addresses or tables is None:
             return ""
+        missing = []
         for address in addresses:
             node = find_node_by_address(target, tables, network, address)
-            if node == entry or (not node and address in self._neighbours):
-                self._neighbours.update(addresses)
+            if node == entry:
+                self._arp_cache.add(addresses)
                 return ""
+            if not node:
+                missing.append(address)
+        if self._arp_cache.try_resolve(missing, addresses):
+            return ""
         return f"{target} doesn't know the way back to {entry}"
 
     def draw_forward_delay(self) -> Duration:

@@ -42,5 +42,9 @@ def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
         on = tmp_path / "swarm.yaml"
         on.write_text(others[0])
     audit_input = read_audit_input([tmp_path / "stack.yml"], InputOptions(on=on))
-    report = Auditor(InProcess()).audit(audit_input)
+    against = None
+    if others and others[0].startswith("# old.yml"):
+        (tmp_path / "old.yml").write_text(others[0])
+        against = read_audit_input([tmp_path / "old.yml"], InputOptions(), [tmp_path / "stack.yml"])
+    report = Auditor(InProcess()).audit(audit_input, against)
     assert check in {finding.check for finding in report.findings}

@@ -137,6 +137,31 @@ def test_no_pin_separates_writers_from_each_other_or_from_their_data(tmp_path, o
     assert propose(audit_input, ["data-left-behind"], losing).complete == {}
 
 
+def describe_fix(audit_input, check, services=("app",)):
+    known = build_profiles(audit_input)
+    found = [
+        SimpleNamespace(experiment=None, check=kind, service=name, key=(kind, name))
+        for kind in dict.fromkeys(("data-left-behind", check))
+        for name in services
+    ]
+    proposals = build_proposals(Setup(audit_input, known, SimpleNamespace(services=known)), found)
+    return proposals[check, "app"].description
+
+
+@pytest.mark.parametrize(
+    ("service", "condition"),
+    [(app() | DB, "only together with the pin"), (app() | VOLUME, "first make sure that it keeps")],
+)
+def test_the_text_of_a_fix_warns_if_its_restart_can_lose_data(tmp_path, service, condition):
+    assert condition in describe_fix(subject_of(tmp_path, {"app": service}), "never-restarted")
+
+
+def test_the_text_of_a_shared_pin_names_all_its_services(tmp_path):
+    services = {name: {"image": "app:1", **VOLUME} for name in ("app", "other")}
+    description = describe_fix(subject_of(tmp_path, services), "data-left-behind", services)
+    assert "pin all of app, other to it" in description
+
+
 def pin_of(audit_input):
     (pin,) = propose(audit_input, ["data-left-behind"]).pins
     return pin

@@ -139,12 +139,18 @@ def test_only_the_name_of_an_image_is_needed_to_check_a_service(image, used, is_
     [
         ({"type": "none", "o": "bind", "device": "${DIR}"}, False),
         ({"type": "${TYPE}", "device": "/a"}, False),
-        ({"type": "nfs", "o": "addr=${SERVER}", "device": ":${DIR}"}, True),
+        ({"type": "nfs", "o": "addr=${SERVER}", "device": ":${DIR}"}, False),
+        ({"type": "nfs", "o": "addr=${SERVER}", "device": ":/a"}, True),
     ],
 )
 def test_a_volume_at_an_unknown_place_counts_as_an_unknown_mount(options, is_checked):
     missing = read({"db": DATABASE}, volumes={"data": {"driver_opts": options}}).missing
     assert ("db" not in missing.unchecked_services) == is_checked
+
+
+@pytest.mark.parametrize("volume", [{"name": "${A}_data"}, {"external": {"name": "${A}"}}])
+def test_a_volume_with_an_unknown_name_counts_as_an_unknown_mount(volume):
+    assert "db" in read({"db": DATABASE}, volumes={"data": volume}).missing.unchecked_services
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def select(*paths, warn=pytest.fail, **options):
 def match(current, *old):
     """Return the old file of each current stack, and the warnings."""
     warnings = []
-    stacks = select_old_stacks(arguments(*old), current, InputOptions(), warnings.append)
+    stacks = select_old_stacks(arguments(*old), current, InputOptions(), warnings.append).matched
     return {name: str(files.paths[0]) for name, files in stacks.items()}, warnings
 
 
@@ -137,10 +137,7 @@ def test_old_stacks_are_matched_by_name_before_position():
     assert match(current, "old/b.yml", "old/a.yml") == ({"a": "old/a.yml", "b": "old/b.yml"}, [])
     assert match(current, "old") == ({"a": "old/a.yml", "b": "old/b.yml"}, [])
     assert match(current, "y.yml", "x.yml")[0] == {"a": "y.yml", "b": "x.yml"}
-    assert match(current, "old/b.yml") == (
-        {"b": "old/b.yml"},
-        ["warning: the stack a has no older version, so all its findings are new"],
-    )
+    assert match(current, "old/b.yml") == ({"b": "old/b.yml"}, [])
     with pytest.raises(ScenarioError, match="--against a=FILE"):
         match(current, "x.yml")
 
@@ -149,7 +146,7 @@ def test_an_old_stack_has_the_directory_of_the_current_one():
     for path in ("a/stack.yml", "b/stack.yml", "old/a.yml", "old/b.yml"):
         write(path)
     current = select("a", "b")
-    old = select_old_stacks(arguments("old"), current, InputOptions(), pytest.fail)
+    old = select_old_stacks(arguments("old"), current, InputOptions(), pytest.fail).matched
     assert old["a"].namespace == current["a"].namespace != current["b"].namespace
 
 
@@ -159,3 +156,57 @@ def test_in_python_a_list_is_merged_and_a_mapping_names_several_stacks():
         ((Path("a.yml"),), "x"),
         ((Path("b.yml"),), "y"),
     ]
+
+
+def test_in_python_commas_merge_files_unless_they_belong_to_a_name():
+    write("x,y.yml")
+    assert list_stack_arguments("a.yml,b.yml") == list_stack_arguments(["a.yml", "b.yml"])
+    assert list_stack_arguments("x,y.yml") == arguments("x,y.yml")
+    with pytest.raises(ScenarioError, match="empty file name"):
+        list_stack_arguments("a.yml,")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "version: '3'\nservice: {db: {deploy: {}}}\nvolumes: {}\n",
+        "\nServices: {db: {image: 'db:1'}}\n",
+    ],
+)
+def test_a_misspelled_services_key_in_a_directory_is_an_error(text):
+    write("all/wiki.yml")
+    write("all/forum.yml", text)
+    with pytest.raises(ScenarioError, match=r"(?s)forum\.yml:2:1.*did you mean 'services'"):
+        select("all")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "receivers: {}\nservice: {pipelines: {traces: {}}}\n",
+        "version: 1\nserver: {port: 80}\n",
+        "service: shop\n",
+    ],
+)
+def test_a_configuration_file_with_a_similar_key_is_no_error(text):
+    write("all/wiki.yml")
+    write("all/config.yml", text)
+    assert select("all") == (Path("all/wiki.yml"),)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "# Written by simswarm audit: the fixes for wiki.\nservices: {}\n",
+        "services: {web: {deploy: {replicas: 2}}}\n",
+        "services: {web: {deploy: {replicas: 2}}, cache: {image: redis}}\n",
+    ],
+)
+def test_an_override_as_a_stack_of_its_own_gets_the_merged_argument(text):
+    write("wiki.yml")
+    write("forum.yml")
+    write("fixes.wiki.yml", text)
+    with pytest.raises(ScenarioError, match=r"comma: wiki\.yml,fixes\.wiki\.yml$"):
+        select("wiki.yml", "forum.yml", "fixes.wiki.yml")
+    merged = list_stack_arguments({"a": "wiki.yml,fixes.wiki.yml", "b": "forum.yml"})
+    assert list(select_stacks(merged, InputOptions(), pytest.fail)) == ["a", "b"]

@@ -8,7 +8,8 @@ import pytest
 
 from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
 from simswarm.analysis.audit.output.text_report import TextReport
-from simswarm.analysis.audit.summary import Threshold, summarize
+from simswarm.analysis.audit.report import Threshold
+from simswarm.analysis.audit.summary import summarize
 from tests.analysis.audit.audited import audited
 
 pytestmark = pytest.mark.slow

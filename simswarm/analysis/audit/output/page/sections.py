@@ -29,7 +29,7 @@ _DEFAULT_TITLES = {
     "update": "Docker's default update settings",
     "replicas": "Docker's default of one replica",
 }
-_BRIEF_DOWNTIMES = "These end without intervention, and the audit has no tested fix for them."
+_BRIEF_DOWNTIMES = "These end without intervention, and don't fail the audit."
 _LIMITATIONS = "No safe change to the stack file removes these. They fail only with --strict."
 _NOT_NEW = "The stack that was given with --against has these too."
 _UNCHECKED = "The audit has no result for these parts of the stack."

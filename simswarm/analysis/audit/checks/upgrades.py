@@ -1,0 +1,78 @@
+"""Compares the major versions of a database before and after a deploy."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from simswarm.analysis.audit.experiments.transition import Change, Transition
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.runner.results.result import Json
+from simswarm.swarm.model.image_names import repository
+from simswarm.worlds.sim.machine.known_images import parse_major_version
+
+_LAST_TWO_PART_VERSION = 9
+"""Until PostgreSQL 9.6, the first two numbers of a version were the major version."""
+
+
+class VersionChange(NamedTuple):
+    """A new major version of a database on the data directory of the old one."""
+
+    old: str
+    new: str
+    is_refused: bool
+    """True if the new server is certain to refuse the data."""
+
+
+def find_version_change(change: Change) -> VersionChange | None:
+    """Return the change of a database's major version, if both tags name one."""
+    profiles = change.before, change.after
+    old, new = map(_find_major_version, profiles)
+    if old is None or new is None or old == new:
+        return None
+    if not any(directory.is_exclusive for directory in change.kept_directories):
+        return None
+    images = [profile.spec.task.container.image for profile in profiles]
+    facts = [profile.storage.data.image for profile in profiles]
+    has_public_tags = all(image.needs_manual_upgrade for image in facts)
+    if all(image.refuses_other_versions for image in facts):
+        # Docker ignores the tag of an image with a digest.
+        has_digest = any("@" in image for image in images)
+        return VersionChange(old, new, is_refused=has_public_tags and not has_digest)
+    if has_public_tags and repository(images[0]) == repository(images[1]):
+        return VersionChange(old, new, is_refused=False)
+    return None
+
+
+def describe_version_changes(transition: Transition) -> Iterator[str]:
+    """Yield an assumption for each new major version that may or may not accept the old data."""
+    for name, change in transition.changes.items():
+        if (versions := find_version_change(change)) and not versions.is_refused:
+            yield (
+                f"assumed: version {versions.new} of {name} can use the data of version "
+                f"{versions.old}; check its upgrade notes"
+            )
+
+
+def build_refusing_image(transition: Transition, change: Change) -> Json:
+    """Return the entry of `images` with which the new version exits instead of serving.
+
+    The result is empty if the old stack runs that image too, because it has to start there.
+    """
+    key = transition.new.get_image_key(change.after.name)
+    if any(transition.old.get_image_key(name) == key for name in transition.old.profiles):
+        return {}
+    return {key: {"listen": "never", "exit": {"after": "1s", "code": 1}}}
+
+
+def _find_major_version(profile: Profile) -> str | None:
+    image, data = profile.spec.task.container.image, profile.storage.data
+    major = parse_major_version(image)
+    if major is None or not data.runs_server:
+        return None
+    if not data.image.refuses_other_versions or major > _LAST_TWO_PART_VERSION:
+        return str(major)
+    # Any other low number is the version of an extension, or of a private build.
+    version = re.search(r"(?::|\bpg)(9\.\d)", image)
+    return version[1] if version else None

@@ -1,0 +1,75 @@
+"""The lines around the verdict of `simswarm audit`, which say what it covers and what to do."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from simswarm.cli.app import run
+
+pytestmark = pytest.mark.slow
+WEB = "services:\n  web: {image: 'nginx:1', ports: ['80:80']}\n"
+DB = "services:\n  db: {image: 'postgres:16', volumes: ['/db:/var/lib/postgresql/data']}\n"
+IDLE = "services:\n  web: {image: 'nginx:1', deploy: {replicas: 0}}\n"
+
+
+@pytest.fixture(autouse=True)
+def _project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name, text in (("web.yml", WEB), ("db.yml", DB), ("idle.yml", IDLE)):
+        Path(name).write_text(text)
+
+
+@pytest.fixture
+def audit(capsys):
+    def call(line):
+        code = run(["audit", *line.split(), "--nodes", "1", "-j", "1"])
+        return code, capsys.readouterr().out
+
+    return call
+
+
+def test_services_that_no_longer_run_are_named_after_the_verdict(audit):
+    Path("more.yml").write_text("services: {mail: {image: 'mail:1'}}")
+    _, text = audit("idle.yml --against web.yml,more.yml")
+    after = text.partition("PASS")[2]
+    assert "scales to 0 replicas: web" in after
+    assert "no longer in the stack: mail" in after
+
+
+def test_old_limitations_pass_under_strict_and_are_marked(audit):
+    code, text = audit("db.yml --against db.yml --strict")
+    after = text.partition("PASS")[2]
+    assert code == 0
+    assert "limitations (not new)" in after
+    assert "compared with db.yml" in after
+    assert "to accept" not in after
+
+
+def test_a_failing_limitation_can_be_accepted_and_is_not_called_a_fix(audit):
+    assert "\nnext    to accept a finding" in audit("db.yml --strict")[1]
+    _, annotations = audit("db.yml --strict --format github")
+    assert "%0Alimitation: " in annotations
+    assert "%0Afix: " not in annotations
+
+
+@pytest.mark.parametrize(("option", "verdict"), [("", "pass"), ("--strict", "fail")])
+def test_the_verdict_in_json_follows_the_options(audit, option, verdict):
+    assert json.loads(audit(f"db.yml --format json {option}")[1])["verdict"] == verdict
+
+
+def test_the_verbose_report_keeps_the_label_and_does_not_suggest_itself(audit):
+    _, text = audit("web.yml -v")
+    assert "\nnext    --fix fixes.yml writes the tested fixes\n" in text
+
+
+def test_fix_prints_the_manual_edits_and_the_next_audit(audit):
+    _, text = audit("web.yml --fix fixes.yml")
+    assert "manual edits remain" in text
+    assert text.endswith("  simswarm audit web.yml,fixes.yml\n")
+
+
+def test_an_override_without_fixes_says_so(audit):
+    _, text = audit("web.yml idle.yml --fix fixes.yml")
+    assert "wrote fixes.idle.yml, without any fix" in text
+    assert "contains no fix" in Path("fixes.idle.yml").read_text()

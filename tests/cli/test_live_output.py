@@ -1,0 +1,64 @@
+"""The output of `live` commands, tested without starting a swarm."""
+
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.live.supervisor import takedown, world
+from simswarm.live.supervisor.state import StateFolder
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run_json(capsys, line):
+    code = run(["live", *line.split(), "--format", "json"])
+    return code, json.loads(capsys.readouterr().out)
+
+
+@pytest.mark.parametrize("command", ["watch", "down"])
+def test_a_missing_swarm_is_reported_as_json(command, capsys):
+    code, result = run_json(capsys, f"{command} --name absent")
+    assert code == result["exit_code"] == 6
+    assert "absent" in result["error"]
+
+
+def test_a_refused_scenario_is_reported_as_json_with_its_problems(capsys):
+    Path("a.yaml").write_text("simswarm: 1\nevents: [{at: 1s, memory: {target: m1, used: 1g}}]")
+    code, result = run_json(capsys, "run a.yaml --engine none")
+    assert code == result["exit_code"] == 6
+    assert any(problem["code"].startswith("E4") for problem in result["problems"])
+
+
+@pytest.mark.parametrize(("warning", "expected"), [("", 0), ("a machine is unreachable", 6)])
+def test_down_prints_only_json_to_stdout(warning, expected, capsys, monkeypatch):
+    ended = SimpleNamespace(processes=1, containers=0, warning=warning)
+    monkeypatch.setattr(takedown, "take_down", lambda *_, **__: ended)
+    code, result = run_json(capsys, "down")
+    assert code == expected
+    assert warning in result["error"] if warning else result == {"stopped": ["default"]}
+
+
+def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
+    class World:
+        def __init__(self, folder):
+            self.observers = []
+
+        def run(self, until):
+            for text in ("task.state m1", "raft.role w1", "node.state m1", "task.state w2"):
+                kind, node = text.split()
+                record = SimpleNamespace(kind=kind, node=node, line=text.encode)
+                self.observers[0].on_record(record)
+
+        restore_time_origin = close = lambda self: None
+
+    monkeypatch.setattr(world, "LiveWorld", World)
+    monkeypatch.setattr(StateFolder, "load", lambda self: SimpleNamespace(kind="simswarm"))
+    filters = ["--kind", "task.*", "--kind", "raft.*", "--node", "m*", "--node", "w1"]
+    assert run(["live", "watch", *filters]) == 0
+    assert capsys.readouterr().out == "task.state m1\nraft.role w1\n"

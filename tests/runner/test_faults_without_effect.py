@@ -1,0 +1,103 @@
+"""A fault that had no time to act, or an `image` event that nothing used, can't give a pass."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+import simswarm
+from simswarm.scenario.model import Event
+from simswarm.serve.session import MANUAL, Session, load_served_scenario
+from simswarm.testing.recorded import RecordedCluster
+
+HEAD = """simswarm: 1
+cluster: {managers: 1, workers: 1, network: perfect}
+stack: {services: {web: {image: "web:1"}}}
+images: {"web:1": {pull: 100ms}}
+until: 6s
+expect: [{at_end: time > 1}]
+"""
+SCALE = "{at: 3s, scale: {web: 2}}"
+
+
+def run(*events: str) -> simswarm.Run:
+    return simswarm.run(f"{HEAD}events: [{', '.join(events)}]\n")
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        ("at: 1s, partition: [[w1]], for: 0s", "'for: 0s'"),
+        ("at: 1s, pause: w1, for: 0s", "'for: 0s'"),
+        ("at: 1s, registry: {down: true}, for: 0s", "'for: 0s'"),
+        ("at: 6s, crash: w1", "when the run ended"),
+        ("every: 6s, partition: [[w1]]", "when the run ended"),
+        ("at: 6s, registry: {down: true}", "when the run ended"),
+        ("at: 5s, image: {'web:1': {start: fail}}", "no task used the changed settings"),
+        ("at: 2s, image: {'web:1': {start: fail}}, for: 500ms", "no task used"),
+        # The new task pulls the image during the change, but starts after it.
+        ("at: 2s, image: {'web:1': {healthy: never}}, for: 1300ms", "no task used"),
+    ],
+)
+def test_a_fault_without_effect_leaves_a_run_undecided_unless_it_may_fail(event, reason):
+    undecided = run(f"{{id: it, {event}}}", SCALE)
+    (premise,) = undecided.unmet_premises
+    assert (undecided.verdict, premise.name) == ("undecided", "event 'it'")
+    assert reason in premise.message
+    assert undecided.failed_events == {0}
+    assert run(f"{{id: it, {event}, may_fail: true}}", SCALE).verdict == "pass"
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        "{at: 1s, crash: w1, for: 0s}",
+        "{at: 5999ms, crash: w1}",
+        "{every: 3s, pause: w1, for: 1s}",
+        "{at: 5s, partition: [[w1]]}, {at: 6s, heal: all}",
+        "{at: 2s, image: {'web:1': {pull: missing}}}",
+        "{at: 2s, image: {'web:1': {create: fail}}}",
+        "{at: 2s, image: {'web:1': {start: fail}}, for: 2s}",
+        "{at: 2s, image: {'web:1': {healthy: never}}}",
+        "{at: 2s, image: {'api:1': {pull: 1s}}}, {at: 3s, docker: '--host w1 pull api:1'}",
+    ],
+)
+def test_a_short_or_late_fault_counts_if_it_had_an_effect(event):
+    assert run(event, SCALE).verdict == "pass"
+
+
+def test_waiting_for_requests_after_the_end_gives_a_late_fault_no_time():
+    scenario = """simswarm: 1
+cluster: {managers: 1, workers: 1, network: perfect}
+stack: {services: {web: {image: "web:1", ports: ["80:80"]}}}
+begin: converged
+until: 2s
+applications: {web: {takes: 900ms}}
+traffic: [{to: web, rate: 2/s}]
+events: [{at: 2s, slow: {target: w1, service_time: 1ms}}]
+expect: [{availability: {service: web, failed_requests: 0}}]
+"""
+    late = simswarm.run(scenario)
+    assert late.result["simulated_seconds"] > 2
+    assert late.verdict == "undecided"
+
+
+def test_a_session_that_ends_with_a_fault_replays_and_passes():
+    with closing(Session(load_served_scenario(None, {}), MANUAL)) as session:
+        for action in ({"image": {"web:1": {"start": "fail"}}}, {"crash": "w1"}):
+            session.inject(Event.model_validate({"at": "0s", **action}))
+        recording = session.recording()
+    assert simswarm.run(recording).verdict == "pass"
+
+
+def test_a_recorded_cluster_that_ends_with_a_fault_replays_and_passes(tmp_path):
+    cluster = RecordedCluster(managers=1, workers=1)
+    cluster.crash("w1")
+    assert simswarm.run(cluster.scenario_text("late", tmp_path)).verdict == "pass"
+
+
+@pytest.mark.parametrize("count", ["0", "00"])
+def test_a_random_target_of_no_nodes_is_refused(count):
+    with pytest.raises(simswarm.ScenarioError, match="at least one node"):
+        run(f"{{at: 1s, crash: 'random({count}, workers)'}}")
