@@ -74,11 +74,12 @@ lint: $(VENV)/.test
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
 
-# Regenerate the pictures and the command reference, then build the site in build/docs.
+# Regenerate the pictures and the command reference, then build the site and its gallery in build/docs.
 docs: $(VENV)/.test
 	$(BIN)/python -m tools.pictures
 	$(BIN)/python -m tools.command_reference
 	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs . build/docs
+	$(BIN)/python -m tools.gallery build/docs
 	cp build/docs/README.html build/docs/index.html
 
 # Branch coverage (setup.cfg sets the minimum) and mutation testing of Raft, with its own tests only.
@@ -115,14 +116,13 @@ figures: $(VENV)/.test
 notebooks: $(VENV)/.test
 	$(BIN)/python -m tools.notebooks
 
-# Build a wheel and an sdist in dist/, and check that the wheel works without the source tree.
+# Build a wheel and an sdist in dist/, and check both with the oldest and newest supported Python.
+# Name interpreters that aren't on the PATH: make release PYTHONS=/opt/python/bin/python3.14
 release: $(VENV)/.demo
-	rm -rf dist build/release
+	$(PIP) install uv
+	rm -rf dist
 	$(BIN)/python -m hatchling build
-	$(PYTHON) -m venv build/release
-	build/release/bin/python -m pip --quiet install --require-hashes -r requirements.lock
-	build/release/bin/python -m pip --quiet install --no-deps dist/simswarm-*.whl
-	cd build/release && bin/simswarm demo
+	$(BIN)/python -m tests.release $(PYTHONS)
 
 $(VENV)/bin/python:
 	$(PYTHON) -m venv $(VENV)

@@ -36,7 +36,12 @@ include_patterns = [
 ]
 
 SIDEBAR = {
-    "Getting started": ["docs/tutorial", "Index by task <docs/README>", "docs/how-to/pages"],
+    "Getting started": [
+        "docs/gallery",
+        "docs/tutorial",
+        "Index by task <docs/README>",
+        "docs/how-to/pages",
+    ],
     "Operators": [
         "docs/how-to/audit",
         "docs/how-to/deploy",
@@ -78,10 +83,16 @@ SIDEBAR = {
         "docs/reference/outcome",
         "docs/reference/hunted-members",
         "docs/reference/lab-process",
+        "SECURITY",
         "docs/explanation/security",
         "docs/reference/glossary",
     ],
-    "Accuracy and limits": ["docs/model-card", "results/README", "docs/reference/sources"],
+    "Accuracy and limits": [
+        "docs/limitations",
+        "docs/model-card",
+        "results/README",
+        "docs/reference/sources",
+    ],
     "Contributors": [
         "CONTRIBUTING",
         "ARCHITECTURE",
@@ -122,6 +133,7 @@ autodoc_preserve_defaults = True
 napoleon_numpy_docstring = False
 napoleon_use_ivar = True  # list an `Attributes:` section without defining the attributes twice
 INDENTED_BLOCK = re.compile(r"(?<=\S)(?<!::)\n\n {4}(?=\S)")
+GALLERY_ENTRY = re.compile(r"^- \[(?P<title>.+)\]\((?P<file>\S+)\) `(?P<name>\S+)`", re.MULTILINE)
 
 
 def format_toctree(pages: list[str], caption: str | None = None) -> str:
@@ -138,6 +150,14 @@ def add_navigation(_app: Sphinx, page: str, source: list[str]) -> None:
         source[0] += "".join(format_toctree(pages, caption) for caption, pages in SIDEBAR.items())
     elif page in SUBPAGES:
         source[0] += format_toctree(SUBPAGES[page])
+
+
+def link_viewer_pages(_app: Sphinx, page: str, source: list[str]) -> None:
+    """Link the gallery's titles to the pages of `tools.gallery`, which exist only on the site."""
+    if page == "docs/gallery":
+        # An HTML link, because Sphinx would look for the target of a Markdown link in the sources.
+        entry = r'- <a href="gallery/\g<name>.html">\g<title></a> [`\g<name>`](\g<file>)'
+        source[0] = GALLERY_ENTRY.sub(entry, source[0])
 
 
 def mark_literal_blocks(*arguments: Any) -> None:
@@ -182,6 +202,7 @@ def check_api_pages(_app: Sphinx, environment: BuildEnvironment) -> None:
 def setup(app: Sphinx) -> None:
     """Register the event handlers of this file."""
     app.connect("source-read", add_navigation)
+    app.connect("source-read", link_viewer_pages)
     app.connect("autodoc-process-docstring", protect_colons, priority=400)  # before napoleon
     app.connect("autodoc-process-docstring", mark_literal_blocks)
     app.connect("autodoc-skip-member", skip_generated_docstrings)
