@@ -100,6 +100,8 @@ def find_service_data(
     state = None if application is None else application.state
     shared = () if scenario is None or scenario.audit is None else scenario.audit.shared
     image = _choose_image_facts(service, container, scenario)
+    if image.no_data_with and set(image.no_data_with) <= set(container.env):
+        image = replace(image, holds=None, data=(), volumes=())
     runs_server = _runs_server(image, container)
     if state == "none":
         return ServiceData(image, runs_server)

@@ -98,9 +98,9 @@ def test_only_new_findings_that_are_not_accepted_fail(capsys):
     assert run([*AUDIT, "--fail-on", "data", "--format", "junit"]) == 0
     suite = ElementTree.fromstring(capsys.readouterr().out)
     skipped = {
-        case.get("name"): one.text
+        case.get("name"): skip.text
         for case in suite.iter("testcase")
-        for one in case.iter("skipped")
+        for skip in case.iter("skipped")
     }
     assert skipped.pop("data-left-behind of db") == "accepted: a cache"
     assert list(skipped) == ["broken-release of db", "single-replica of db"]

@@ -147,6 +147,9 @@ class _AuditState:
             input_assumptions=tuple(list_input_assumptions(selected, excluded)),
             routine_assumptions=tuple(list_routine_assumptions(selected)),
             unchecked=results.describe_unchecked(),
+            unchecked_places={
+                line: audit_input.locate_key(name) for name, line in results.skipped.items()
+            },
             effects=summarize_effects(results.setup, results.observations),
             changes=self.fix_results.changes,
             origins=audit_input.origins,

@@ -14,22 +14,28 @@ from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import (
     check_deploy,
     describe_moved_mounts,
+    find_moved_mount,
     is_placement_certain,
     is_refusal_certain,
     is_unallocated,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
-from simswarm.analysis.audit.checks.upgrades import describe_version_changes
+from simswarm.analysis.audit.checks.upgrades import describe_version_changes, find_version_change
 from simswarm.analysis.audit.experiments.kinds import Deploy, describe_experiment
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.experiments.transition import Transition, pair_services
+from simswarm.analysis.audit.experiments.transition import Change, Transition, pair_services
 from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
 from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule
+from simswarm.analysis.audit.inputs.own_names import (
+    name_own_objects,
+    name_volumes_of_renamed_stacks,
+)
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.scenario.data_changes import find_abandoned_directories
 from simswarm.swarm.model.specs import Replicated
 
 _DEPLOY = describe_experiment(Deploy())
@@ -130,7 +136,7 @@ def compare_versions(
     if unchanged:
         caveats.append(f"not checked, but unchanged: {', '.join(unchanged)}")
     unchecked = [line for line in new.unchecked if line not in unchanged.values()]
-    unchecked += _list_unchecked_deploys(old, new)
+    unchecked += _list_unchecked_deploys(old, new, () if deploy is None else deploy[0].changes)
     deploy_findings: dict[Key, Finding] = {}
     advice: dict[Key, str] = {}
     inherited: dict[Key, list[AcceptanceRule]] = {}
@@ -234,27 +240,42 @@ def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
         yield "some experiments on the old stack gave no result, so old risks may count as new"
 
 
-def _list_unchecked_deploys(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
-    """Yield the changed services with data whose old version could not be simulated."""
-    skipped = _list_newly_audited_services(old, new)
-    if not skipped:
-        return
+def _list_unchecked_deploys(
+    old: AuditedVersion, new: AuditedVersion, simulated: Collection[str]
+) -> Iterator[str]:
+    """Yield the services whose data is at risk, but whose deploy is not among the `simulated`."""
     # A service that never ran on the real cluster has written no data.
-    never_ran: Collection[str | None] = {
-        service for check, service in old.findings if check == "never-starts"
-    }
-    profiles = build_profiles(old.audit_input)
-    for name in skipped:
-        before, after = profiles[name], new.setup.profiles[name]
-        has_data = (
-            before.storage.has_data_mount or name in old.audit_input.missing.unchecked_services
-        )
-        is_unchanged = (before.storage.data, before.spec.task.placement) == (
-            after.storage.data,
-            after.spec.task.placement,
-        )
-        if has_data and not is_unchanged and name not in never_ran:
-            yield f"whether {name} keeps its data in {_DEPLOY}: its old version was not audited"
+    never_ran = {service for check, service in old.findings if check == "never-starts"}
+    versions = name_own_objects(*name_volumes_of_renamed_stacks(old.audit_input, new.audit_input))
+    changes = pair_services(build_profiles(versions.old), build_profiles(versions.new))
+    for name, change in changes.items():
+        if name in simulated or change.before.name in never_ran:
+            continue
+        is_old_unknown = change.before.name in old.audit_input.missing.unchecked_services
+        if risk := _describe_risk_to_data(change, is_old_unknown=is_old_unknown):
+            version = "new" if change.before.name in old.checked_services else "old"
+            profile = change.after if version == "new" else change.before
+            reason = "has 0 replicas" if profile.spec.mode == Replicated(0) else "was not audited"
+            yield (
+                f"whether {name} keeps its data in {_DEPLOY}: {risk}, "
+                f"and its {version} version {reason}"
+            )
+
+
+def _describe_risk_to_data(change: Change, *, is_old_unknown: bool) -> str:
+    """Return the part of a change that may separate a service from its data, or "" if none does."""
+    before, after = change.before, change.after
+    if versions := find_version_change(change):
+        return f"it changes from version {versions.old} to {versions.new}"
+    old_data, new_data = before.storage.data, after.storage.data
+    if find_abandoned_directories(old_data, new_data) or find_moved_mount(change):
+        return "its storage changes"
+    if change.may_move_from_data:
+        return "its constraints change"
+    if change.leaves_old_server_running:
+        return f"it replaces {before.name}"
+    is_same = old_data == new_data and before.spec.task.placement == after.spec.task.placement
+    return "its storage or placement may change" if is_old_unknown and not is_same else ""
 
 
 def _describe_unclear_results(transition: Transition, observation: Observation) -> Iterator[str]:

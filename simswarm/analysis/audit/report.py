@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -21,6 +21,7 @@ from simswarm.analysis.audit.fixes.changes import Changes
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
 from simswarm.swarm.base.words import plural
 
@@ -101,6 +102,8 @@ class Report:
     is_interrupted: bool
     caveats: tuple[str, ...] = ()
     """The assumptions on which the verdict depends most. They are shown next to the verdict."""
+    unchecked_places: Mapping[str, Place] = field(default_factory=dict)
+    """The location of each line in `unchecked` that is about one skipped service."""
 
     @property
     def assumptions(self) -> tuple[str, ...]:

@@ -606,6 +606,8 @@ def _suggest_key_fix(schema: Schema, key: str, known: Mapping[str, Schema]) -> s
         return f"this key requires version '3.{schema.keys[key].since}' or later"
     if key.startswith("x-") and schema.extensions_since != NEVER:
         return f"this key requires version '3.{schema.extensions_since}' or later"
+    if schema.extensions_since != NEVER and key.startswith(("x_", "X_", "X-")):
+        return f"did you mean 'x-{key[2:]}'?"
     return _HINTS.get(key, "") or did_you_mean(key, known)
 
 

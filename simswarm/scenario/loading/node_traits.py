@@ -366,8 +366,12 @@ def _list_single_task_labels(services: Sequence[ServiceSpec]) -> list[Constraint
 
 
 def _list_label_constraints(spec: ServiceSpec) -> list[Constraint]:
-    constraints = parse(spec.task.placement.constraints)
+    """Return the labels that a service requires, except those that only stand for a platform."""
     kinds = (Subject.NODE_LABEL, Subject.ENGINE_LABEL)
     return [
-        constraint for constraint in constraints if constraint.equal and constraint.subject in kinds
+        constraint
+        for constraint in parse(spec.task.placement.constraints)
+        if constraint.equal
+        and constraint.subject in kinds
+        and not constraint.label.lower().startswith("node.platform.")
     ]

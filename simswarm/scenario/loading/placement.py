@@ -26,7 +26,7 @@ from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.machines import REPORTED_AS
+from simswarm.scenario.model.machines import ARCHITECTURES, REPORTED_AS, SYSTEMS
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches
 from simswarm.swarm.model.objects import Node
@@ -34,6 +34,16 @@ from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec
 
 _ASSUMED = "; without any `cluster`, a run assumes such a setting"
 _ROLES = ("manager", "worker")
+_RARE_SYSTEMS = (
+    *("aix", "android", "darwin", "dragonfly", "freebsd"),
+    *("illumos", "netbsd", "openbsd", "solaris"),
+)
+"""The other operating systems of Go on which an engine could conceivably run."""
+_RARE_ARCHITECTURE = re.compile(
+    r"i[3-5]86|ia64|armv[4-8](l|b|tel|tejl)|aarch64_be|ppc(64)?|s390|mips(64)?(le|el)?"
+    r"|riscv32|loong64|sparc(64)?"
+)
+"""Matches the names of Go and `uname -m` for real architectures that no simulated node has."""
 _CONSTRAINT_KEYS = ("node.hostname", "node.role", "node.platform.os", "node.platform.arch")
 _LABEL_KEY = re.compile(r"(\w+\.)?la[bel]+s?\.(?P<label>.+)", re.IGNORECASE)
 """Matches near misses of `node.labels.NAME`, such as `node.label.NAME` and `labels.NAME`."""
@@ -144,6 +154,10 @@ def suggest_constraint_spelling(text: str, constraint: Constraint) -> str:
         if constraint.value.lower() in _ROLES:
             return ""
         return did_you_mean(constraint.value.lower(), _ROLES) or "the roles are manager and worker"
+    if constraint.subject is Subject.OS and constraint.equal:
+        return _suggest_system(constraint.value.lower())
+    if constraint.subject is Subject.ARCHITECTURE and constraint.equal:
+        return _suggest_architecture(constraint.value.lower())
     if constraint.subject is not Subject.NOTHING:
         return ""
     key = text.partition("=")[0].rstrip("!").strip()
@@ -151,6 +165,20 @@ def suggest_constraint_spelling(text: str, constraint: Constraint) -> str:
         owner = "engine" if key.lower().startswith("engine") else "node"
         return f"did you mean '{owner}.labels.{misspelled['label']}'?"
     return did_you_mean(key, _CONSTRAINT_KEYS) or f"did you mean 'node.labels.{text.strip()}'?"
+
+
+def _suggest_system(name: str) -> str:
+    if name in (*SYSTEMS, *_RARE_SYSTEMS):
+        return ""
+    return did_you_mean(name, SYSTEMS) or "nodes report linux or windows"
+
+
+def _suggest_architecture(name: str) -> str:
+    if name in ARCHITECTURES or _RARE_ARCHITECTURE.fullmatch(name):
+        return ""
+    if name in REPORTED_AS:
+        return f"Docker compares what `uname -m` prints: write {REPORTED_AS[name]}"
+    return "Docker compares what `uname -m` prints, such as x86_64 or aarch64"
 
 
 def _suggest_constraint_fix(
@@ -167,8 +195,6 @@ def _suggest_constraint_fix(
             ):
                 others = f"nodes have {', '.join(values)}"
                 return did_you_mean(value, values) or "; ".join(filter(None, (others, remedy)))
-        case Subject.ARCHITECTURE if value.lower() in REPORTED_AS:
-            return f"Docker compares what `uname -m` prints: write {REPORTED_AS[value.lower()]}"
         case Subject.HOSTNAME:
             for node in nodes:
                 if node.name == value.lower() != node.hostname:

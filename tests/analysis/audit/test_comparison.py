@@ -10,6 +10,8 @@ import pytest
 from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
+from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.report import Report
 from simswarm.analysis.audit.summary import summarize
@@ -99,6 +101,48 @@ def test_a_service_that_was_not_audited_in_the_old_stack_is_named(tmp_path):
     report = compare(tmp_path, {"db": PINNED | {"volumes": ["${DATA}:/data"]}}, {"db": PINNED})
     assert any("not audited in the old stack" in caveat for caveat in report.caveats)
     assert [line.split(" in ")[0] for line in report.unchecked] == ["whether db keeps its data"]
+
+
+STOPPED = DB | {"deploy": {"replicas": 0}}
+
+
+@pytest.mark.parametrize(
+    ("change", "risk"),
+    [
+        ({"image": "postgres:17"}, "from version 16 to 17"),
+        ({"volumes": [f"other{ROWS[4:]}"]}, "its storage changes"),
+        ({"image": "postgres:16.4"}, None),
+    ],
+)
+def test_a_risk_to_the_data_of_a_service_without_replicas_is_not_checked(tmp_path, change, risk):
+    report = compare(tmp_path, {"db": STOPPED}, {"db": STOPPED | change})
+    assert [risk in line for line in report.unchecked] == ([True] if risk else [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("old", "new"), [(DB, STOPPED), (STOPPED, DB)], ids=["down", "up"])
+def test_scaling_to_or_from_zero_does_not_hide_a_major_upgrade(tmp_path, old, new):
+    assert not compare(tmp_path, {"db": old}, {"db": new}).unchecked
+    (line,) = compare(tmp_path, {"db": old}, {"db": new | {"image": "postgres:17"}}).unchecked
+    assert line.endswith("has 0 replicas")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("others", [{}, {"web": "web.yml"}], ids=["one stack", "two stacks"])
+@pytest.mark.parametrize("volume", [{}, {"name": "db_rows"}], ids=["own volume", "old name"])
+def test_a_renamed_stack_loses_its_volumes_unless_it_names_them(
+    tmp_path, monkeypatch, others, volume
+):
+    monkeypatch.chdir(tmp_path)
+    write_stack(Path("web.yml"), {"web": {"image": "nginx:1", "deploy": {"replicas": 0}}})
+    write_stack(Path("old.yml"), {"db": PINNED})
+    write_stack(Path("db.yml"), {"db": PINNED}, volumes={"rows": volume})
+    stacks = list_stack_arguments({"database": "db.yml"} | others)
+    against = list_stack_arguments({"db": "old.yml"} | others)
+    current, old, _ = read_versions(stacks, against, InputOptions(nodes=2), pytest.fail)
+    report = Auditor(InProcess()).audit(current, old)
+    assert list_new_checks(report) == ([] if volume else ["data-left-behind"])
+    assert not report.unchecked
 
 
 def test_a_skipped_service_leaves_the_audit_undecided_only_if_it_has_changed(tmp_path):

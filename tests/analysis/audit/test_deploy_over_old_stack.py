@@ -153,10 +153,14 @@ def test_postgresql_refuses_the_data_of_another_major_version(tmp_path, old, new
     assert outcome.findings[0].severity == "outage"
 
 
+def test_a_database_refuses_the_data_of_a_later_major_version(tmp_path):
+    old, new = (with_db(image, ["rows:/var/lib/mysql"]) for image in ("mysql:8.0", "mysql:5.7"))
+    assert_reproduced(deploy(tmp_path, old, new), "major-upgrade", "version 5 can't use the data")
+
+
 HARMLESS = {
     "image that upgrades": (stack(), with_db("pgautoupgrade/pgautoupgrade:17-alpine")),
-    "unknown version": (stack(), with_db("postgres:${TAG}")),
-    "private database": (with_db("shop/db:16"), with_db("shop/db:17")),
+    "minor version of a private database": (with_db("shop/db:16.1"), with_db("shop/db:16.2")),
     "new major version of a client": (
         with_db(command="sleep infinity"),
         with_db("postgres:17", command="sleep infinity"),
@@ -188,15 +192,18 @@ def test_a_change_that_keeps_the_data_is_not_reported(tmp_path, case):
 
 
 ASSUMED = {
+    "version from a variable": (stack(), with_db("postgres:${TAG}"), "the data of version 16"),
+    "version after latest": (with_db("postgres:latest"), stack(), "version 16 of db can use"),
+    "private database": (with_db("shop/db:16"), with_db("shop/db:17"), "version 17 of db can use"),
     "major version of MySQL": (
         with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
         with_db("mysql:9", ["rows:/var/lib/mysql"]),
-        "version 9 of db can use the data of version 8",
+        "db can use its data after the version change from 8 to 9",
     ),
     "major version with a digest": (
         stack(),
         with_db(f"postgres:17@sha256:{'a' * 64}"),
-        "version 17 of db can use the data of version 16",
+        "db can use its data after the version change from 16 to 17",
     ),
     "added pin": (
         with_db(on=()),

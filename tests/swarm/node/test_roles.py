@@ -144,7 +144,7 @@ def up_with_three_managers() -> tuple[Swarm, RaftMembership, Member]:
     manager = swarm.node("m1").manager
     assert manager is not None
     membership = manager._membership
-    return swarm, membership, next(one for one in membership.members if one.name == "m3")
+    return swarm, membership, next(peer for peer in membership.members if peer.name == "m3")
 
 
 def test_a_change_of_address_is_confirmed_only_once_it_is_applied(monkeypatch):

@@ -67,7 +67,10 @@ def _report_missing_volume(profile: Profile) -> Weakness:
     expectation = {"name": f"{name} keeps its container", "always": unchanged}
     assumptions: tuple[str, ...] = ()
     if data.image.needs_volume:
-        assumptions = ("its state is not disposable (applications.SERVICE.state)",)
+        assumptions = (
+            "its state is not disposable; if it is, add to the top level of the stack file "
+            "x-simswarm: {applications: {NAME: {state: none}}}",
+        )
     return Weakness(
         "data-left-behind", message, cause, ("volumes",), INDEFINITE, assumptions, expectation
     )

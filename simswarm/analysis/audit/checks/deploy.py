@@ -267,10 +267,12 @@ def _report_major_upgrade(
     transition: Transition, change: Change, versions: VersionChange
 ) -> DeployWeakness:
     name, old, new = change.after.name, versions.old, versions.new
+    is_postgresql = change.after.storage.data.image.refuses_other_versions
+    program = "PostgreSQL" if is_postgresql else "version"
     weakness = Weakness(
         "major-upgrade",
         f"after this deploy, {name} refuses to start",
-        f"PostgreSQL {new} can't use the data directory of PostgreSQL {old}",
+        f"{program} {new} can't use the data directory of {program} {old}",
         ("image",),
         assumptions=("nobody has migrated the data",),
         expectation=_expect_no_new_task(change, f"{name} doesn't start on the data of {old}"),

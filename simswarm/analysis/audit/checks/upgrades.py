@@ -17,7 +17,10 @@ _LAST_TWO_PART_VERSION = 9
 
 
 class VersionChange(NamedTuple):
-    """A new major version of a database on the data directory of the old one."""
+    """A new major version of a database on the data directory of the old one.
+
+    If a tag names no version, such as `latest`, the image stands for the version.
+    """
 
     old: str
     new: str
@@ -26,23 +29,27 @@ class VersionChange(NamedTuple):
 
 
 def find_version_change(change: Change) -> VersionChange | None:
-    """Return the change of a database's major version, if both tags name one."""
+    """Return the change of a database's major version, if the tags show or suggest one."""
     profiles = change.before, change.after
     old, new = map(_find_major_version, profiles)
-    if old is None or new is None or old == new:
+    if old == new or not all(profile.storage.data.runs_server for profile in profiles):
         return None
     if not any(directory.is_exclusive for directory in change.kept_directories):
         return None
     images = [profile.spec.task.container.image for profile in profiles]
     facts = [profile.storage.data.image for profile in profiles]
     has_public_tags = all(image.needs_manual_upgrade for image in facts)
-    if all(image.refuses_other_versions for image in facts):
-        # Docker ignores the tag of an image with a digest.
-        has_digest = any("@" in image for image in images)
-        return VersionChange(old, new, is_refused=has_public_tags and not has_digest)
-    if has_public_tags and repository(images[0]) == repository(images[1]):
-        return VersionChange(old, new, is_refused=False)
-    return None
+    refuses_any_change = all(image.refuses_other_versions for image in facts)
+    is_database = has_public_tags or all(profile.storage.is_database for profile in profiles)
+    is_same_database = is_database and repository(images[0]) == repository(images[1])
+    if not (refuses_any_change or is_same_database):
+        return None
+    if old is None or new is None:
+        return VersionChange(old or images[0], new or images[1], is_refused=False)
+    # Docker ignores the tag of an image with a digest.
+    are_versions_certain = has_public_tags and not any("@" in image for image in images)
+    is_incompatible = refuses_any_change or float(new) < float(old)
+    return VersionChange(old, new, is_refused=are_versions_certain and is_incompatible)
 
 
 def describe_version_changes(transition: Transition) -> Iterator[str]:
@@ -50,8 +57,8 @@ def describe_version_changes(transition: Transition) -> Iterator[str]:
     for name, change in transition.changes.items():
         if (versions := find_version_change(change)) and not versions.is_refused:
             yield (
-                f"assumed: version {versions.new} of {name} can use the data of version "
-                f"{versions.old}; check its upgrade notes"
+                f"assumed: {name} can use its data after the version change from {versions.old} "
+                f"to {versions.new}; check its upgrade notes"
             )
 
 
@@ -69,7 +76,7 @@ def build_refusing_image(transition: Transition, change: Change) -> Json:
 def _find_major_version(profile: Profile) -> str | None:
     image, data = profile.spec.task.container.image, profile.storage.data
     major = parse_major_version(image)
-    if major is None or not data.runs_server:
+    if major is None:
         return None
     if not data.image.refuses_other_versions or major > _LAST_TWO_PART_VERSION:
         return str(major)

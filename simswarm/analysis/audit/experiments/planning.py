@@ -29,7 +29,7 @@ SLOW_START: Duration = 30 * SECOND
 start-up time is used if that is longer.
 """
 QUICK_SLOW_START: Duration = 10 * SECOND
-"""The equivalent of `SLOW_START` for a well-known server that has no data to load or recover."""
+"""The equivalent of `SLOW_START` for a well-known server that responds at once."""
 START_TIMES = (SECOND, MINUTE)
 """The alternative start-up times to test when a service's start-up time is only assumed."""
 WINDOW: Duration = 2 * MINUTE

@@ -17,7 +17,10 @@ from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.shared_cluster import share_cluster
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.inputs.own_names import name_own_objects
+from simswarm.analysis.audit.inputs.own_names import (
+    name_own_objects,
+    name_volumes_of_renamed_stacks,
+)
 from simswarm.analysis.audit.services.exclusions import (
     build_downsizing_overrides,
     find_oversized_services,
@@ -145,6 +148,7 @@ def plan_transition(
     if not old_names or not new_names:
         return None
     old, new = _keep_services(old, old_names), _keep_services(new, new_names)
+    old, new = name_volumes_of_renamed_stacks(old, new)
     if old.stacks == new.stacks:
         return None
     old, new, stack_name = name_own_objects(old, new)

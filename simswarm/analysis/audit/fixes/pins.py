@@ -44,13 +44,13 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
             keys = {**keys, **STOP_FIRST}
             tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
         return Proposal(description, keys, tuple(tradeoff), pin)
+    # Pinning several tasks to one node would remove their redundancy, and make them share the data.
+    where = "on a pinned node" if profile.tasks == 1 else "for each task, with one task per node"
     if unmounted := profile.storage.data.unmounted:
         path = find_mount_point(profile.storage.data.image, unmounted[0].path)
-        return Proposal(
-            f"back up the data, then restore it into a volume at {path} on a pinned node"
-        )
+        return Proposal(f"back up the data, then restore it into a volume at {path} {where}")
     if profile.storage.is_volume_missing or profile.storage.unnamed:
-        return Proposal("back up the data, then restore it into a named volume on a pinned node")
+        return Proposal(f"back up the data, then restore it into a named volume {where}")
     if profile.tasks == 1 and profile.may_run_once:
         return Proposal(f"{IF_SERVER}: pin it to the node that has its data (docker service ps)")
     if profile.tasks == 1 and profile.quorum:
@@ -64,7 +64,10 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
         )
     if profile.storage.is_store:
         return Proposal(ONE_TASK_PER_COPY)
-    return Proposal("merge the copies of the data; then use shared storage, or pin all tasks")
+    return Proposal(
+        "merge the copies of the data; then run one pinned replica, or use shared storage if "
+        "several tasks may write to the same files"
+    )
 
 
 def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterator[Pin]:

@@ -29,6 +29,7 @@ from simswarm.analysis.audit.fixes.safety import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.write import format_flow_style
+from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 
@@ -109,8 +110,8 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
         case "two-writers" if isinstance(finding.experiment, Partition):
             # A pin would give up the failover for which the user chose shared storage.
             return Proposal(
-                "pin each task to one node and fail over by hand, or use storage that only one "
-                "node can attach"
+                "pin it to one node (node.hostname == NAME) and fail over by hand, or use storage "
+                "that only one node can attach"
             )
         case "two-writers" if profile.tasks > 1 and profile.storage.local:
             return Proposal(ONE_TASK_PER_COPY)
@@ -158,9 +159,25 @@ def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
     )
 
 
+def _advise_on_constraints(setup: Setup, profile: Profile) -> str:
+    """Return advice on how to make more nodes eligible without harming any service."""
+    advice = "change only this service's constraints, so that its task can move"
+    if mounts_docker_socket(profile.spec.task.container):
+        advice += ", but only to managers if it uses the Swarm API"
+    constraints = set(profile.spec.task.placement.constraints)
+    pinned = [
+        other.name
+        for other in setup.profiles.values()
+        if other.storage.local and constraints & set(other.spec.task.placement.constraints)
+    ]
+    if pinned:
+        advice += f"; don't label more nodes, or {', '.join(pinned)} can lose data"
+    return advice
+
+
 def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
     if finding.severity == "outage":
-        return Proposal("relax the constraints, or label more nodes, so that the task can move")
+        return Proposal(_advise_on_constraints(setup, profile))
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")
     if profile.may_hold_state:

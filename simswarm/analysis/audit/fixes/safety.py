@@ -10,7 +10,7 @@ from simswarm.swarm.model.specs import Resources, UpdateConfig, UpdateOrder
 UNSAFE = "this restarts the task, so first make sure that it keeps its data"
 IF_STATELESS = "if it keeps no state in its container"
 AFTER_PIN = "but only together with the pin, because it restarts the task"
-IF_SERVER = "if it is a server, and not a one-off command that any change would run again"
+IF_SERVER = "unless it is a one-off command, which any change would run again"
 ONE_TASK_PER_COPY = (
     "if the tasks replicate each other, allow only the nodes that have their data, with "
     "max_replicas_per_node: 1; otherwise merge the data, and run one pinned replica"

@@ -179,7 +179,7 @@ def _find_proposals_to_drop(
                 f"{incomplete_reason}",
             )
         elif key in after and not _is_improvement(after[key], before[key]):
-            yield key, f"none: {proposal.description} was tested and does not help"
+            yield key, f"none found; a test with {proposal.description} showed no improvement"
 
 
 def _find_inconclusive_reason(

@@ -15,6 +15,7 @@ from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDeclarations
 from simswarm.analysis.audit.inputs.missing_input import MissingInput
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
+from simswarm.analysis.audit.inputs.stack_names import NameChange
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
 from simswarm.scenario.assumptions import Assumption
@@ -60,6 +61,8 @@ class AuditInput:
     """The YAML files in the audited directories that were not taken for stacks."""
     comparison_scope: Sequence[str] = ()
     """With `--against`, the lines that say which stacks are compared, and which are not."""
+    renamed_stacks: Mapping[str, NameChange] = field(default_factory=dict)
+    """With `--against`, the stacks that the user has renamed, by their keys in `stacks`."""
 
     @property
     def name(self) -> str:

@@ -6,7 +6,7 @@ stack without a name. A version that only makes `data` external would seem to ke
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import NamedTuple
 from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
 from simswarm.analysis.plan.names import UNKNOWN
 from simswarm.docker.compose.stacks import add_stack_prefix
+from simswarm.runner.results.result import Json
 
 _SECTIONS = ("volumes", "networks", "secrets", "configs")
 _VERSION_WITH_NAMES = "3.9"
@@ -58,6 +59,35 @@ def name_own_objects(old: AuditInput, new: AuditInput) -> NamedVersions:
     return NamedVersions(_write_names(old, names), _write_names(new, names), stack)
 
 
+def name_volumes_of_renamed_stacks(
+    old: AuditInput, new: AuditInput
+) -> tuple[AuditInput, AuditInput]:
+    """Give the own volumes of each renamed stack the full names that they have in each version."""
+    for stack, change in new.renamed_stacks.items():
+        old, new = _name_volumes(old, stack, change.old), _name_volumes(new, stack, change.new)
+    return old, new
+
+
+def _name_volumes(audit_input: AuditInput, stack: str, prefix: str) -> AuditInput:
+    if stack not in audit_input.stacks:
+        return audit_input
+    stacks = deepcopy(dict(audit_input.stacks))
+    # Read the files, because among several stacks every loaded volume already has a full name.
+    volumes = [
+        (key, settings or {})
+        for _, file in list_stack_files({stack: stacks[stack]})
+        for key, settings in (file.get("volumes") or {}).items()
+    ]
+    named = {key for key, settings in volumes if settings.get("name") or settings.get("external")}
+    names = {
+        ObjectName("volumes", key): add_stack_prefix(prefix, key)
+        for key, _ in volumes
+        if key not in named
+    }
+    _set_names({stack: stacks[stack]}, names)
+    return replace(audit_input, stacks=stacks)
+
+
 def _list_objects(audit_input: AuditInput) -> Iterator[tuple[ObjectName, str]]:
     """Yield the key of each declared object with its full name, which is empty if it has none."""
     for stack in audit_input.scenario.stack:
@@ -71,11 +101,15 @@ def _write_names(audit_input: AuditInput, names: dict[ObjectName, str]) -> Audit
     if not unnamed:
         return audit_input
     stacks = deepcopy(dict(audit_input.stacks))
+    _set_names(stacks, {key: names[key] for key in unnamed})
+    return replace(audit_input, stacks=stacks)
+
+
+def _set_names(stacks: Mapping[str, Json], names: Mapping[ObjectName, str]) -> None:
     for _, file in list_stack_files(stacks):
         if "version" in file:
             file["version"] = _VERSION_WITH_NAMES
-        for key in unnamed:
+        for key, name in names.items():
             objects = file.get(key.section) or {}
             if key.name in objects:
-                objects[key.name] = {**(objects[key.name] or {}), "name": names[key]}
-    return replace(audit_input, stacks=stacks)
+                objects[key.name] = {**(objects[key.name] or {}), "name": name}

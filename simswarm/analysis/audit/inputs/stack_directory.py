@@ -6,6 +6,7 @@ without it. It is audited, or is reported as an error, or is named in the assump
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -23,6 +24,14 @@ from simswarm.swarm.base.errors import ScenarioError
 _SERVICES_KEY = re.compile(r"""(^|[{,]\s*)["']?services["']?\s*:""", re.MULTILINE)
 """Matches the top-level key `services` in a file that can't be parsed."""
 _OTHER_STACK_KEYS = frozenset({"version", "volumes", "networks", "secrets", "configs"})
+_COMPOSE_VERSION = re.compile(r"""^version *: *["']3(\.\d+)?["']""", re.MULTILINE)
+_IMAGE_KEY = re.compile(r"^( +)image: +[^\s{#]", re.MULTILINE)
+_SERVICE_KEY = re.compile(r"^( +)(?:deploy|volumes|ports):", re.MULTILINE)
+_OTHER_FORMAT = re.compile(
+    r"^(- |(apiVersion|kind|jobs|stages|tasks|includes|replicaCount|simswarm):)", re.MULTILINE
+)
+"""Matches the top level of files for Ansible, Kubernetes, CI systems, Task, Helm and simswarm."""
+_CI_JOB_KEY = re.compile(r"^ *(script|steps):", re.MULTILINE)
 
 
 def list_yaml_files(directory: Path) -> list[Path]:
@@ -34,16 +43,26 @@ def list_yaml_files(directory: Path) -> list[Path]:
     )
 
 
+def is_empty_directory(path: Path) -> bool:
+    """Return True for a directory with neither YAML content nor a visible subdirectory."""
+    if not os.path.isdir(path):
+        return False
+    if any(entry.is_dir() and not entry.name.startswith(".") for entry in path.iterdir()):
+        return False
+    return not any(file.lstat().st_size for file in list_yaml_files(path))
+
+
 def find_stack_files(
     directory: Path, warn: Callable[[str], None], *, allow_outside_files: bool
 ) -> list[Path]:
     """Return the YAML files with a top-level `services`, except the overrides of an audit.
 
-    Subdirectories are not searched.
+    A file that evidently is a stack but lacks that key is included, so that loading it reports the
+    error. Subdirectories are not searched.
 
     Raises:
         ScenarioError: A YAML file is unreadable or outside the project, a stack file misspells
-            `services`, or there is no stack file.
+            `services` or has none, or there is no stack file.
     """
     candidates = list_yaml_files(directory)
     if not allow_outside_files:
@@ -79,18 +98,36 @@ def parse_stack_file(path: Path) -> Mapping[str, Any] | None:
 def _is_stack_file(path: Path, warn: Callable[[str], None]) -> bool:
     if is_override_file(path):
         return False
-    data = parse_stack_file(path)
+    data, (text, _) = parse_stack_file(path), read_text(path)
     if data is None:  # Loading it reports the error. Templates and the like don't match.
-        return _SERVICES_KEY.search(read_text(path)[0]) is not None
+        return _SERVICES_KEY.search(text) is not None or _resembles_stack(path, text)
     if "simswarm" in data:
         return False
     if "services" not in data:
         _reject_misspelled_services(path, data)
-        return False
-    if isinstance(data["services"], list):  # as in .gitlab-ci.yml
+        if not _resembles_stack(path, text):
+            return False
+        # Docker accepts such a file, so loading it with other stacks would report nothing.
+        if all(key in _OTHER_STACK_KEYS or str(key).startswith("x-") for key in data):
+            raise ScenarioError(f"{path} looks like a stack file, but has no top-level 'services'")
+        return True
+    if isinstance(data["services"], list) and not _resembles_stack(path, text):  # .gitlab-ci.yml
         warn(f"warning: skipped {path}: its 'services' is a list, so it is not a stack file")
         return False
     return True
+
+
+def _resembles_stack(path: Path, text: str) -> bool:
+    """Return True if a file has Compose's `version` or the keys of a service, even if malformed."""
+    if _OTHER_FORMAT.search(text):
+        return False
+    if _COMPOSE_VERSION.search(text):
+        return True
+    is_helm_values = "values" in re.split("[-_.]", path.stem)
+    if is_helm_values or _CI_JOB_KEY.search(text):
+        return False
+    image_indents = set(_IMAGE_KEY.findall(text))
+    return not image_indents.isdisjoint(_SERVICE_KEY.findall(text))
 
 
 def _reject_misspelled_services(path: Path, data: Mapping[str, Any]) -> None:

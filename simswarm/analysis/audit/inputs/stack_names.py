@@ -28,6 +28,15 @@ class StackArgument(NamedTuple):
     """The stack's name, or "" if the user didn't give one."""
 
 
+class NameChange(NamedTuple):
+    """The different names of two versions of a stack."""
+
+    old: str
+    new: str
+    is_certain: bool
+    """True if the user gave both names; False if at least one is guessed."""
+
+
 def choose_stack_names(stacks: Sequence[StackArgument]) -> list[str]:
     """Return a distinct name for each stack: the given one, or that of its file or directory.
 
@@ -54,6 +63,11 @@ def choose_stack_names(stacks: Sequence[StackArgument]) -> list[str]:
             numbered = (f"{name}-{number}" for number in count(2))
             names[index] = next(other for other in numbered if other not in names)
     return names
+
+
+def read_service_keys(paths: Sequence[Path]) -> set[str]:
+    """Return the services that the files of a stack define, without the stack's prefix."""
+    return {key for path in paths for key in _get_section(parse_stack_file(path) or {}, "services")}
 
 
 def _list_names(file: Path) -> list[str]:

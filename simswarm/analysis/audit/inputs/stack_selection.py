@@ -11,11 +11,13 @@ from typing import NamedTuple, TypeAlias
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.paths import StackPaths
-from simswarm.analysis.audit.inputs.stack_directory import find_stack_files
+from simswarm.analysis.audit.inputs.stack_directory import find_stack_files, is_empty_directory
 from simswarm.analysis.audit.inputs.stack_names import (
+    NameChange,
     StackArgument,
     adopt_names_from_networks,
     choose_stack_names,
+    read_service_keys,
 )
 from simswarm.analysis.audit.inputs.stray_overrides import reject_stray_overrides
 from simswarm.files.userfiles import real_path
@@ -39,6 +41,8 @@ class OldStacks(NamedTuple):
     """The older versions of the current stacks; empty if there is none."""
     unmatched: Sequence[Path] = ()
     """The first file of each old stack that has no current version."""
+    name_changes: Sequence[NameChange] = ()
+    """The matched stacks whose two versions have different names."""
 
 
 def split_file_list(text: str) -> tuple[Path, ...]:
@@ -96,41 +100,80 @@ def select_stacks(
 
 
 def select_old_stacks(
-    arguments: Sequence[StackArgument], current: StackPaths, options: InputOptions, warn: Warn
+    arguments: Sequence[StackArgument],
+    current: StackPaths,
+    options: InputOptions,
+    warn: Warn,
+    given_names: Sequence[str] = (),
 ) -> OldStacks:
     """Return the older versions of the `current` stacks, with the names and directories of those.
 
-    Stacks are matched by name. The remaining ones are matched in order, if their numbers agree.
-    An empty file stands for a file that didn't exist yet.
+    Stacks are matched by name, and the remaining ones by their position and services. An empty file
+    or directory stands for one that didn't exist yet. `given_names` are the names that the user
+    gave to current stacks.
 
     Raises:
         ScenarioError: A file or a name is invalid, or no old stack matches a current one.
     """
-    stacks = _expand_directories(arguments, options, warn)
+    filled = [
+        argument for argument in arguments if not all(map(is_empty_directory, argument.paths))
+    ]
+    if arguments and not filled:
+        return OldStacks(())
+    stacks = _expand_directories(filled, options, warn)
     if not any(_drop_empty_files(stack.paths) for stack in stacks):
         return OldStacks(())
-    if not isinstance(current, Mapping) and len(stacks) == 1:
-        return OldStacks(_drop_empty_files(stacks[0].paths))
     old = dict(zip(choose_stack_names(stacks), stacks, strict=True))
-    if not isinstance(current, Mapping):
-        (name,) = choose_stack_names([StackArgument(tuple(current))])
-        _require_match(old.keys() & {name}, old, [name])
-        return OldStacks(_drop_empty_files(old[name].paths), _list_unmatched(old, [name]))
-    matched = _match_by_name(old, current)
-    spare = [name for name in old if name not in matched.values()]
-    added = [name for name in current if name not in matched]
-    if len(spare) == len(added) and not any(old[name].name for name in spare):
-        for name, old_name in zip(added, spare, strict=True):
-            matched[name] = old_name
-            warn(f"note: comparing the stack {name} with {old[old_name].paths[0]}")
+    if isinstance(current, Mapping):
+        files = {name: tuple(stack.paths) for name, stack in current.items()}
     else:
-        _require_match(matched, old, list(current))
-    older = {
-        name: replace(files, paths=paths)
-        for name, files in current.items()
-        if name in matched and (paths := _drop_empty_files(old[matched[name]].paths))
+        only = StackArgument(tuple(current), next(iter(given_names), ""))
+        files = {choose_stack_names([only])[0]: only.paths}
+    # The name of a single old file, such as `old.yml`, says nothing about the stack.
+    is_single_file = len(files) == len(old) == 1 and not os.path.isdir(filled[0].paths[0])
+    matched = dict(zip(files, old, strict=True)) if is_single_file else _match_stacks(old, files)
+    older, name_changes = {}, []
+    for name in files:
+        if name not in matched or not (paths := _drop_empty_files(old[matched[name]].paths)):
+            continue
+        older[name] = paths
+        is_certain = name in given_names and bool(old[matched[name]].name)
+        is_same_file = len(files) == 1 and paths[0].name == files[name][0].name
+        if name != matched[name] and (is_certain or not (is_single_file or is_same_file)):
+            name_changes.append(NameChange(matched[name], name, is_certain))
+    unmatched = _list_unmatched(old, matched.values())
+    if not isinstance(current, Mapping):
+        return OldStacks(next(iter(older.values()), ()), unmatched, name_changes)
+    named = {name: replace(current[name], paths=paths) for name, paths in older.items()}
+    return OldStacks(named, unmatched, name_changes)
+
+
+def _match_stacks(
+    old: Mapping[str, StackArgument], current: Mapping[str, tuple[Path, ...]]
+) -> dict[str, str]:
+    """Map the names of current stacks to the names of their older versions."""
+    matched = _match_by_name(old, current)
+    spare = {
+        name: read_service_keys(stack.paths)
+        for name, stack in old.items()
+        if name not in matched.values()
     }
-    return OldStacks(older, _list_unmatched(old, matched.values()))
+    added = {
+        name: read_service_keys(paths) for name, paths in current.items() if name not in matched
+    }
+    if len(spare) == len(added):
+        for name, old_name in list(zip(added, spare, strict=True)):
+            # A file without services is empty, or has an error that reading it will report.
+            if added[name] & spare[old_name] or not spare[old_name]:
+                matched[name] = old_name
+                del added[name], spare[old_name]
+    for name, services in added.items():
+        similar = [old_name for old_name in spare if spare[old_name] & services]
+        if len(similar) == 1 and sum(bool(spare[similar[0]] & own) for own in added.values()) == 1:
+            matched[name] = similar[0]
+    if len(old) != len(current):
+        _require_match(matched, old, list(current))
+    return matched
 
 
 def _drop_empty_files(paths: Sequence[Path]) -> tuple[Path, ...]:
@@ -146,12 +189,12 @@ def _list_unmatched(old: Mapping[str, StackArgument], matched: Collection[str]) 
 
 
 def _match_by_name(
-    old: Mapping[str, StackArgument], current: Mapping[str, NamespacedFiles]
+    old: Mapping[str, StackArgument], current: Mapping[str, tuple[Path, ...]]
 ) -> dict[str, str]:
-    """Map the names of current stacks to the names of their older versions."""
+    """Match the stacks that have the same name, or whose files have."""
     matched = {name: name for name in current if name in old}
     # A current stack may be named by the user or after a network, and its old file may not be.
-    file_names = choose_stack_names([StackArgument(files.paths) for files in current.values()])
+    file_names = choose_stack_names([StackArgument(paths) for paths in current.values()])
     for name, file_name in zip(current, file_names, strict=True):
         if file_name in old and not old[file_name].name and file_name not in matched.values():
             matched.setdefault(name, file_name)

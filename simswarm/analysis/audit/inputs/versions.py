@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -20,7 +21,13 @@ from simswarm.analysis.audit.inputs.stack_selection import (
     select_old_stacks,
     select_stacks,
 )
+from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.files.userfiles import real_path
+from simswarm.swarm.base.errors import ScenarioError
+
+COMPARED_WITH = "compared with"
+"""The beginning of the caveat that only names the old files."""
+_WAY_OUT = "to audit only the new version, omit --against"
 
 
 class Versions(NamedTuple):
@@ -49,11 +56,51 @@ def read_versions(
     current = read_audit_input(stacks, options)
     current = replace(current, skipped_files=_list_skipped_files(arguments, files))
     if against is not None:
-        older = select_old_stacks(against, stacks, options, warn)
-        current = replace(current, comparison_scope=list(_describe_scope(older, stacks)))
+        given_names = [argument.name for argument in arguments if argument.name]
+        with _attribute_errors_to_old_version():
+            older = select_old_stacks(against, stacks, options, warn, given_names)
+        _reject_skipped_stacks(current.skipped_files, files, older)
+        renamed = {
+            change.new if isinstance(stacks, Mapping) else "": change
+            for change in older.name_changes
+            if change.is_certain
+        }
+        scope = list(_describe_scope(older, stacks))
+        current = replace(current, comparison_scope=scope, renamed_stacks=renamed)
         if older.matched:
-            old = read_audit_input(older.matched, options, stacks)
+            with _attribute_errors_to_old_version():
+                old = read_audit_input(older.matched, options, stacks)
     return Versions(current, old, files)
+
+
+@contextmanager
+def _attribute_errors_to_old_version() -> Iterator[None]:
+    """Make errors say that they concern the old version, which the user may be unable to edit."""
+
+    def attribute(problem: Problem) -> Problem:
+        if not problem.is_error:
+            return problem
+        hint = "; ".join(filter(None, (problem.hint, _WAY_OUT)))
+        return problem._replace(message=f"in the old version: {problem.message}", hint=hint)
+
+    try:
+        yield
+    except ScenarioErrors as errors:
+        raise ScenarioErrors(map(attribute, errors.problems)) from None
+    except ScenarioError as error:
+        raise ScenarioError(f"in the old version: {error.message}; {_WAY_OUT}") from None
+
+
+def _reject_skipped_stacks(skipped: Sequence[str], audited: Sequence[Path], old: OldStacks) -> None:
+    """Raise an error if a skipped file has the name of an old stack, which would seem removed."""
+    old_files = {file.stem: file for file in (*list_files(old.matched), *old.unmatched)}
+    audited_names = {file.stem for file in audited}
+    for file in map(Path, skipped):
+        if file.stem in old_files and file.stem not in audited_names:
+            raise ScenarioError(
+                f"{file} is not a stack file, but its old version {old_files[file.stem]} is; "
+                "restore its top-level 'services', or delete the file to remove the stack"
+            )
 
 
 def _list_skipped_files(arguments: Sequence[StackArgument], audited: Sequence[Path]) -> list[str]:
@@ -70,10 +117,18 @@ def _describe_scope(old: OldStacks, current: StackPaths) -> Iterator[str]:
         yield "no older version: all findings are new"
     else:
         files = ", ".join(map(str, list_files(old.matched)))
-        yield f"compared with {files}: only new findings fail"
+        yield f"{COMPARED_WITH} {files}: only new findings fail"
         if isinstance(current, Mapping) and isinstance(old.matched, Mapping):
             added = [name for name in current if name not in old.matched]
             yield from (f"no older version of {name}: all its findings are new" for name in added)
+    for change in old.name_changes:
+        if change.is_certain:
+            yield f"assumed: the stack {change.old} is removed before {change.new} is deployed"
+        else:
+            yield (
+                f"assumed: {change.old} and {change.new} are deployed under one stack name; "
+                "under a new name, a stack gets new, empty volumes"
+            )
     if old.unmatched:
         files = ", ".join(map(str, old.unmatched))
         yield f"old stacks without a new version, so not audited: {files}"

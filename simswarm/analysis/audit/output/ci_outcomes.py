@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from simswarm.analysis.audit.inputs.versions import COMPARED_WITH
 from simswarm.analysis.audit.report import Report, Threshold
 from simswarm.report.pipeline import Outcome, Status
 from simswarm.swarm.base.words import plural
@@ -13,6 +14,7 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
     """Yield the audit's results as CI test results.
 
     There is a result for each finding, each unchecked item and each service without findings.
+    The caveats of the verdict are warnings.
     """
     for entry in report.entries:
         finding = entry.finding
@@ -32,7 +34,12 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
                 message += f"\n{label}: {proposal}"
             yield Outcome(name, status, message, finding.place)
     for number, reason in enumerate(report.unchecked, 1):
-        yield Outcome(f"not checked {number}", "undecided", reason)
+        yield Outcome(
+            f"not checked {number}", "undecided", reason, report.unchecked_places.get(reason)
+        )
+    caveats = [caveat for caveat in report.caveats if not caveat.startswith(COMPARED_WITH)]
+    for number, caveat in enumerate(caveats, 1):
+        yield Outcome(f"note {number}", "warning", caveat)
     if report.is_interrupted:
         yield Outcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")
     elif not report.unchecked:

@@ -270,12 +270,19 @@ def _describe_fixes(group: Group, *, names_services: bool = False) -> Iterator[s
     for entry in group.entries:
         text = entry.advice
         if entry.fix is not None:
-            result = "tested" if entry.fix.holds else "tested: shortens the downtime"
-            text = f"{entry.fix.description} ({result})"
+            text = f"{entry.fix.description} ({_describe_remainder(entry.fix)})"
         if text:
             by_text.setdefault(text, []).append(entry)
     for text, entries in by_text.items():
         yield f"{_join_services(entries)}: {text}" if names_services or len(by_text) > 1 else text
+
+
+def _describe_remainder(fix: Fix) -> str:
+    if fix.left is None:
+        return "tested"
+    if fix.left.severity == "blip":
+        return "tested: a short downtime remains"
+    return f"tested, but {fix.left.message}"
 
 
 def _describe_changed_keys(group: Group) -> Iterator[str]:

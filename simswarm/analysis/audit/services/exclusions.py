@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.lifetime import (
     infer_short_lived_reason,
-    runs_one_off_command,
+    is_evidently_one_off,
     runs_server_command,
 )
 from simswarm.analysis.audit.services.profiles import build_profiles
@@ -48,8 +48,7 @@ def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
         has_data = _has_persistent_data(audit_input, service, profile.storage)
         reason = infer_short_lived_reason(service, profile.storage.data)
         # A command such as `chown` or `pg_dump` works on the data of another service.
-        is_certain = runs_one_off_command(service.spec.task.container)
-        if profile.route is None and reason and (is_certain or not has_data):
+        if profile.route is None and reason and (is_evidently_one_off(service) or not has_data):
             reasons[name] = reason
     return reasons
 

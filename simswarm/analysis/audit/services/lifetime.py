@@ -50,8 +50,12 @@ _DATABASE_CLIENT = re.compile(
     r"|(redis|valkey|keydb)-cli|clickhouse-client|cypher-shell|etcdctl|rabbitmq(ctl|admin))\s"
 )
 _KEEPS_RUNNING = re.compile(r"\b(while (?!!)|(watch|crond?|tail|infinity|monitor|p?subscribe)\b)")
-_DAEMON_HINT = re.compile(r"^\S*(node|dockerd)-exporter|\s--?[\w.-]*(listen|storage\.tsdb)")
-"""Images and flags that make sense only for a program that keeps running."""
+_DAEMON_HINT = re.compile(
+    r"^\S*((node|dockerd)[-_]exporter|cadvisor)"
+    r"|\s(sidekiq|g?unicorn|uvicorn|puma)(\s|$)"
+    r"|\s--?[\w.-]*(listen|storage\.tsdb)"
+)
+"""Images, programs and flags that make sense only for a program that keeps running."""
 _ENDLESS_LOOP = re.compile(r"\bwhile (true|:)\s*[;\n](?!.*\b(break|exit)\b)", re.DOTALL)
 _LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
 
@@ -65,6 +69,13 @@ def runs_one_off_command(container: ContainerSpec) -> bool:
     # The value of a flag, as in `consume --queue import`, doesn't name the program.
     program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
     return _ONE_OFF_COMMAND.search(program) is not None
+
+
+def is_evidently_one_off(service: KnownService) -> bool:
+    """Return True for a known one-off command, or a custom command with a name like `db-init`."""
+    if runs_one_off_command(service.spec.task.container):
+        return True
+    return ONE_SHOT.search(service.short_name) is not None and not runs_server_command(service)
 
 
 def runs_server_command(service: KnownService) -> bool:

@@ -101,10 +101,10 @@ class Profile:
 
     @property
     def starts_quickly(self) -> bool:
-        """True for a well-known server that has no data to load, such as a proxy or a cache."""
-        storage = self.storage
-        is_cache = storage.data.image.in_memory_command is not None and not storage.has_data_mount
-        return storage.has_stateless_image or is_cache
+        """True for a well-known server that responds at once, such as a proxy or a cache."""
+        # Redis responds to a health check even while it loads its data.
+        is_cache = self.storage.data.image.in_memory_command is not None
+        return self.storage.has_stateless_image or is_cache
 
     @property
     def restart(self) -> RestartPolicy:

@@ -62,6 +62,8 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """
     in_memory_command: str | None = None
     """A regular expression for the commands with which the server writes no data to disk."""
+    no_data_with: tuple[str, ...] = ()
+    """The variables (`NAME=value`) that together give the server a role without data."""
     has_directory_per_hostname: bool = False
     """True if the server writes to a subdirectory that is named after the container's host name."""
     server: tuple[str, ...] = ()

@@ -162,6 +162,17 @@ def test_the_text_of_a_shared_pin_names_all_its_services(tmp_path):
     assert "pin all of app, other to it" in description
 
 
+def test_advice_on_a_constraint_protects_the_data_that_its_label_pins(tmp_path):
+    placement = {"deploy": {"placement": {"constraints": ["node.labels.big == true"]}}}
+    services = {"app": {"image": "nginx:1", **PORT, **placement}, "db": DB | placement}
+    audit_input = subject_of(tmp_path, services)
+    setup, key = Setup(audit_input, build_profiles(audit_input)), ("single-node", "app")
+    found = SimpleNamespace(
+        experiment=None, check=key[0], service="app", key=key, severity="outage"
+    )
+    assert "db can lose data" in build_proposals(setup, [found])[key].description
+
+
 def pin_of(audit_input):
     (pin,) = propose(audit_input, ["data-left-behind"]).pins
     return pin

@@ -116,3 +116,10 @@ def test_a_database_client_with_limited_restarts_seems_to_run_once(
 ):
     services = {"s": {"image": image, "command": command, "deploy": {"restart_policy": policy}}}
     assert ("s" in find_likely_one_shots(subject_of(tmp_path, services))) is runs_once
+
+
+@pytest.mark.parametrize(("is_master", "needs_volume"), [("true", True), ("false", False)])
+def test_a_coordinating_node_of_elasticsearch_needs_no_volume(tmp_path, is_master, needs_volume):
+    roles = {"node.master": is_master, "node.data": "false"}
+    storage = infer(tmp_path, "elasticsearch:7.3.1", environment=roles)
+    assert storage.is_volume_missing is needs_volume

@@ -1,0 +1,23 @@
+"""The results for CI include the caveats of the verdict, and the places of skipped services."""
+
+from dataclasses import replace
+
+from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+from simswarm.analysis.audit.report import Threshold
+from tests.analysis.audit.audited import audited
+
+ONE_SHOT = {"app": {"image": "app:1", "deploy": {"restart_policy": {"condition": "none"}}}}
+
+
+def test_caveats_are_warnings_except_for_the_list_of_old_files(tmp_path):
+    caveats = ("compared with old.yml: only new findings fail", "scaled to 0 replicas: db")
+    report = replace(audited(tmp_path, ONE_SHOT), unchecked=(), caveats=caveats)
+    (outcome,) = build_ci_outcomes(report, Threshold())
+    assert (outcome.status, outcome.message) == ("warning", caveats[1])
+
+
+def test_a_skipped_service_has_its_file_and_line(tmp_path):
+    (outcome,) = build_ci_outcomes(audited(tmp_path, ONE_SHOT), Threshold())
+    lines = (tmp_path / "stack.yml").read_text().splitlines()
+    assert outcome.place.file.endswith("stack.yml")
+    assert "app:" in lines[outcome.place.line - 1]
