@@ -36,7 +36,7 @@ class OverrideFile:
     def deploy_command(self) -> str:
         """The command that deploys the stack with its fixes."""
         options = " ".join(f"-c {shlex.quote(file)}" for file in self.deployed_files)
-        return f"docker stack deploy {options} {self.origin.name or 'STACK'}"
+        return f"docker stack deploy {options} {self.origin.deployed_name}"
 
     def read_earlier(self) -> EarlierOverride:
         """Return the settings in the file that an earlier audit has written to this path."""
@@ -94,9 +94,10 @@ def write_override_files(
         print_detail(
             f"wrote {_join_paths(with_fixes)}; to deploy {'them' if with_fixes[1:] else 'it'}:"
         )
-        is_several = len(files) > 1
-        commands = [_CHECK_NAMES] if is_several else []
-        commands += format_label_commands(changes.pins, nodes, has_full_names=is_several)
+        commands = [_CHECK_NAMES] if len(files) > 1 else []
+        commands += format_label_commands(
+            changes.pins, nodes, prefix=files[0].origin.missing_prefix
+        )
         for command in (*commands, *(file.deploy_command for file in with_fixes)):
             print_detail(f"  {command}", wrap=False)
     if edited := [file for file in files if file.origin.select(changes.by_hand)]:
@@ -114,12 +115,10 @@ def _join_paths(files: Sequence[OverrideFile]) -> str:
 
 def _format_audit_command(files: Sequence[OverrideFile], scenario: Path | None) -> str:
     words = ["simswarm", "audit"]
-    if len(files) == 1:
-        words.append(",".join(files[0].deployed_files))
-    else:
-        words += [f"{file.origin.name}={','.join(file.deployed_files)}" for file in files]
-        for file in files:
-            words += ["--against", f"{file.origin.name}={','.join(file.origin.files)}"]
+    for file in files:
+        name = file.origin.name if len(files) > 1 else file.origin.given_name
+        paths = ",".join(file.deployed_files)
+        words.append(f"{name}={paths}" if name else paths)
     if scenario is not None:
         words += ["--on", str(scenario)]
     return shlex.join(words)

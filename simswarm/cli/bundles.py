@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
+from zipfile import is_zipfile
 
 import typer
 
@@ -41,7 +42,7 @@ def open_bundle(text: str) -> Bundle:
 def _open_validated_bundle(path: Path) -> Bundle:
     from simswarm.runner.results.bundle import Bundle
 
-    if path.suffix.lower() in (".yaml", ".yml") and path.is_file():
+    if path.suffix.lower() in (".yaml", ".yml") and path.is_file() and not is_zipfile(path):
         raise InvalidUsage(
             f"{path} is a YAML file, not a run bundle; if it is a scenario, first run "
             f"`simswarm run {shlex.quote(str(path))}`, and then pass `last` instead"

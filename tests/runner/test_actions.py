@@ -59,7 +59,7 @@ EXAMPLES = {
     "disk": "{target: TARGET, slow: 1ms}",
     "memory": "{target: TARGET, used: 1g}",
     "clock": "{target: TARGET, jump: 1s}",
-    "image": "{'web:1': {start: fail}}",
+    "image": "{'web:1': {pull: missing}}",
     "push": "{'web:1': {}}",
     "registry": "{down: true}",
     "container": "web.1",
@@ -75,6 +75,8 @@ PREREQUISITES = {
     "heal": "partition: [w1]",
 }
 """The earlier action without which an example would have nothing to do."""
+FOLLOW_UPS = {"image": "  - {at: 5100ms, scale: {web: 2}}\n"}
+"""The later event without which an example would affect nothing."""
 
 CLASSES = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
 SWARM_ACTIONS = filter_action_keys(lambda action: action.runs != "raft_only")
@@ -93,7 +95,7 @@ until: {"40s" if verb == "patch" else "7s"}
 events:
   - {{at: 3s, {PREREQUISITES.get(verb, "note: ready")}}}
   - {{id: example, at: 5s, {duration}{verb}: {EXAMPLES[verb].replace("TARGET", target)}}}
-"""
+{FOLLOW_UPS.get(verb, "")}"""
 
 
 class Observation(NamedTuple):

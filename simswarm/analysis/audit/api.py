@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.checks.acceptance import describe_unused_rules
 from simswarm.analysis.audit.inputs.inspected_images import add_inspected_images
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.stack_selection import Stacks, list_stack_arguments
@@ -30,7 +31,8 @@ def audit(
     """Inject common faults into a stack, report its weaknesses, and test fixes for them.
 
     The experiments cover node failures, rolling maintenance, container exits, and good and broken
-    releases. They run in parallel, and no file is written.
+    releases. They run in parallel, and no file is written. Warnings about the input, such as an
+    acceptance that matches no finding, are issued with `warnings.warn`.
 
     Args:
         source: The path of a stack file, stack files to merge (a list, or `"a.yml,b.yml"`), or the
@@ -85,8 +87,12 @@ def audit(
     if inspect_images:
         audit_input = add_inspected_images(audit_input)
         old = None if old is None else add_inspected_images(old)
+    for warning in audit_input.warnings:
+        warnings.warn(warning, stacklevel=2)
     with create_process_pool(jobs, imports_main=False) as pool:
         report = Auditor(pool).audit(audit_input, old)
         if report.is_interrupted:
             raise KeyboardInterrupt
+    for warning in describe_unused_rules(report.findings, audit_input.acceptance_rules):
+        warnings.warn(warning, stacklevel=2)
     return report

@@ -33,6 +33,8 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
         yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
     settings = (setting for setting in audit_input.assumptions if not _is_external_object(setting))
     yield from merge_assumption_lines(map(str, settings))
+    if not all(profile.is_start_time_known for profile in setup.profiles.values()):
+        yield "a server listens 2 s after its start (images.IMAGE.listen)"
     # A partition's finding names this assumption too, but without a finding it decides a PASS.
     if shared := [name for name, profile in setup.profiles.items() if profile.storage.seems_shared]:
         yield f"the directories of {', '.join(shared)} are shared, as their names suggest"
@@ -59,11 +61,9 @@ def list_routine_assumptions(setup: Setup) -> Iterator[str]:
     """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
     audit_input, profiles = setup.audit_input, setup.profiles.values()
     yield from map(str, filter(_is_external_object, audit_input.assumptions))
-    if not all(profile.is_start_time_known for profile in profiles):
-        yield "a server listens 2 s after its start (images.IMAGE.listen)"
     if unreached := [profile.name for profile in profiles if profile.route is None]:
         names = ", ".join(unreached)
-        yield f"ranked last, since no request reaches them: {names} (applications.SERVICE.calls)"
+        yield f"assumed to receive no requests: {names} (applications.SERVICE.calls)"
     if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
         yield (
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "

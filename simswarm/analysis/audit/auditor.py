@@ -14,7 +14,8 @@ from dataclasses import dataclass, field, replace
 
 from simswarm.analysis.audit.assumptions import list_input_assumptions, list_routine_assumptions
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
-from simswarm.analysis.audit.checks.findings import Key
+from simswarm.analysis.audit.checks.findings import Finding, Key
+from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
 from simswarm.analysis.audit.experiments.jobs import Progress
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -122,19 +123,26 @@ class _AuditState:
         """Return the findings with their fixes, the worst first."""
         comparison = self.comparison or Comparison(self.results.findings)
         findings, rules = comparison.merge_findings(), self.audit_input.acceptance_rules
-        return [
-            Entry(
+        entries = []
+        for key, finding in findings.items():
+            limitation = self._explain_limitation(finding)
+            own_rules = comparison.select_rules(key, rules)
+            entry = Entry(
                 finding,
                 self.fix_results.fixes.get(key),
-                self.fix_results.advice.get(key, ""),
-                find_acceptance_reason(
-                    finding, findings.values(), comparison.select_rules(key, rules)
-                ),
+                self.fix_results.advice.get(key, limitation or ""),
+                find_acceptance_reason(finding, findings.values(), own_rules),
                 is_new=key not in comparison.known,
-                is_actionable=not (key in self.proposals and self.proposals[key].is_limitation),
+                is_actionable=limitation is None,
             )
-            for key, finding in findings.items()
-        ]
+            entries.append(entry)
+        return entries
+
+    def _explain_limitation(self, finding: Finding) -> str | None:
+        """Return the reason why a finding is a limitation, or None if it is actionable."""
+        if (proposal := self.proposals.get(finding.key)) is None:  # The audit was interrupted.
+            return explain_limitation(self.selected, finding)
+        return proposal.description if proposal.is_limitation else None
 
     def build_report(self, runs: int, *, is_interrupted: bool) -> Report:
         """Return the report of the results so far."""

@@ -292,5 +292,9 @@ def _describe_unclear_results(transition: Transition, observation: Observation) 
             continue
         if effect.pending and not is_placement_certain(transition, change.after):
             yield f"{_DEPLOY}: {name}: {effect.pending}; describe your nodes with --on"
-        elif not (effect.pending or is_unallocated(effect) or effect.update in ("", "completed")):
+        elif effect.pending or is_unallocated(effect):
+            # The stuck update may be known or accepted, and then fails nothing by itself.
+            if risk := _describe_risk_to_data(change, is_old_unknown=False):
+                yield f"whether {name} keeps its data in {_DEPLOY}: {risk}, and its update is stuck"
+        elif effect.update not in ("", "completed"):
             yield f"{_DEPLOY}: the update of {name} ends in state {effect.update}"

@@ -136,7 +136,7 @@ class Report:
         return "undecided" if self.unchecked or self.is_interrupted else "pass"
 
     def to_json(
-        self, folder: Path | None = Path(), *, fail_on: Severity = "outage", strict: bool = False
+        self, folder: Path | None = None, *, fail_on: Severity = "outage", strict: bool = False
     ) -> Json:
         """Return the report as a dictionary in the format described in `docs/how-to/audit.md`.
 

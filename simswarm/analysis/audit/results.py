@@ -24,6 +24,7 @@ from simswarm.analysis.audit.services.exclusions import (
     find_likely_one_shots,
     find_oversized_services,
 )
+from simswarm.analysis.audit.services.quorums import describe_reduced_quorums
 from simswarm.scenario.loading.write import format_flow_style
 
 
@@ -78,6 +79,7 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
 
     Services that the user has declared as not long-running are excluded without such an entry.
     """
+    complete = audit_input.scenario
     audit_input = audit_input.without_services(find_excluded_services(audit_input))
     skipped = {
         name: f"{reason}; to confirm that, add x-simswarm: {{audit: {{one_shot: [NAME]}}}}"
@@ -105,6 +107,7 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
         if name not in skipped
     ]
     setup = build_setup(audit_input.without_services(skipped))
+    unchecked += describe_reduced_quorums(complete, setup.profiles)
     return StackResults(setup, unchecked=unchecked, skipped=lines)
 
 

@@ -14,7 +14,7 @@ from simswarm.analysis.audit.experiments.weakness import SEVERITIES, SEVERITY_NO
 from simswarm.analysis.audit.fixes.changes import deep_merge
 from simswarm.analysis.audit.report import Entry, Report, Threshold, Verdict
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
+from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 Default = Literal["update", "replicas"]
 """A default of Docker that causes the same findings for every service that keeps it."""
@@ -157,7 +157,7 @@ def _find_default(report: Report, entry: Entry) -> Default | None:
         case "broken-release" if update.failure_action == FailureAction.PAUSE:
             return "update"
         case "deploy-loses-requests":
-            is_configured = update.order == UpdateOrder.START_FIRST and profile.has_health_check
+            is_configured = profile.starts_first and profile.has_health_check
             return None if is_configured else "update"
         case "single-replica" | "patching" if finding.severity == "blip":
             return "replicas" if profile.tasks == 1 else None

@@ -178,3 +178,36 @@ def test_paths_in_an_old_file_are_relative_to_the_current_one_unless_it_is_in_a_
         (old.parent / "app.env").write_text("OLD=1\n")
     (spec,) = read_audit_input([old], InputOptions(), [current]).scenario.services
     assert [variable.partition("=")[0] for variable in spec.task.container.env] == [expected]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("change", "risk"),
+    [
+        ({"volumes": ["other:/var/lib/postgresql/data"]}, "its storage changes"),
+        ({"image": "postgres:17"}, "from version 16 to 17"),
+        ({"image": "postgres:16.4"}, None),
+    ],
+    ids=["renamed volume", "major upgrade", "minor upgrade"],
+)
+def test_an_update_that_always_gets_stuck_hides_no_risk_to_the_data(tmp_path, change, risk):
+    db = PINNED | {"ports": [{"target": 5432, "published": 5432, "mode": "host"}]}
+    db["deploy"] = db["deploy"] | {"update_config": {"order": "start-first"}}
+    report = compare(tmp_path, {"db": db}, {"db": db | change})
+    lines = [line for line in report.unchecked if line.startswith("whether db keeps its data")]
+    assert [risk in line for line in lines] == ([True] if risk else [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "file", "checks"),
+    [("prod", "shop.yml", ["data-left-behind"]), ("shop", "stack.yml", [])],
+)
+def test_the_given_name_of_a_single_stack_prefixes_its_volumes(tmp_path, name, file, checks):
+    old = write_stack(tmp_path / "old.yml", {"db": PINNED})
+    new = write_stack(tmp_path / file, {"db": PINNED}, volumes={"rows": {"name": "shop_rows"}})
+    arguments = list_stack_arguments({name: new}), list_stack_arguments(old)
+    versions = read_versions(*arguments, InputOptions(nodes=2), pytest.fail)
+    report = Auditor(InProcess()).audit(versions.current, versions.old)
+    assert list_new_checks(report) == checks
+    assert not any("under the name" in line for line in report.caveats)

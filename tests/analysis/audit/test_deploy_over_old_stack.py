@@ -192,9 +192,13 @@ def test_a_change_that_keeps_the_data_is_not_reported(tmp_path, case):
 
 
 ASSUMED = {
-    "version from a variable": (stack(), with_db("postgres:${TAG}"), "the data of version 16"),
-    "version after latest": (with_db("postgres:latest"), stack(), "version 16 of db can use"),
-    "private database": (with_db("shop/db:16"), with_db("shop/db:17"), "version 17 of db can use"),
+    "version from a variable": (
+        stack(),
+        with_db("postgres:${TAG}"),
+        "from 16 to postgres:unset-tag",
+    ),
+    "version after latest": (with_db("postgres:latest"), stack(), "from postgres:latest to 16"),
+    "private database": (with_db("shop/db:16"), with_db("shop/db:17"), "change from 16 to 17"),
     "major version of MySQL": (
         with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
         with_db("mysql:9", ["rows:/var/lib/mysql"]),

@@ -172,10 +172,30 @@ def test_a_port_that_swarm_would_refuse_is_an_error(first, second, conflicts):
         assert len(read(wiki=wiki, forum=forum).scenario.services) == 2
 
 
-def test_a_network_that_two_stacks_create_gets_a_warning():
+def test_a_network_that_two_stacks_create_is_an_error():
     content = stack({"web": WEB}, networks={"default": {"name": "shared"}})
-    (warning,) = read(wiki=content, forum=content).warnings
-    assert "both create the network shared" in warning
+    with pytest.raises(ScenarioError, match=r"wiki/stack\.yml creates the network shared too"):
+        read(wiki=content, forum=content)
+    external = stack({"web": WEB}, networks={"default": {"name": "shared", "external": True}})
+    assert not read(wiki=content, forum=external).warnings
+
+
+@pytest.mark.parametrize("members", [["a", "b", "c"], ["a", "b", "third"]])
+def test_the_declared_quorums_of_two_stacks_are_separate(members):
+    services = {"a": WEB, "b": WEB, "c": WEB | {"networks": {"default": {"aliases": ["third"]}}}}
+    settings = {"x-simswarm": {"applications": {"a": {"state": {"quorum": members}}}}}
+    content = stack(services, **settings)
+    profiles = build_profiles(read(wiki=content, forum=content))
+    assert profiles["wiki_b"].quorum == ("wiki_a", "wiki_b", "wiki_c")
+    assert profiles["forum_c"].quorum == ("forum_a", "forum_b", "forum_c")
+
+
+def test_a_short_name_of_a_skipped_service_does_not_pass_to_another_stack():
+    settings = {"x-simswarm": {"applications": {"web": {"needs": {"db": "exit"}}}}}
+    content = stack({"web": WEB, "db": DB}, **settings)
+    reduced = read(wiki=content, forum=content).without_services(["wiki_db"])
+    applications = reduced.scenario.applications
+    assert (applications["wiki_web"].needs, applications["forum_web"].needs) == ({}, {"db": "exit"})
 
 
 def test_the_name_of_a_stack_says_nothing_about_its_services():
@@ -244,4 +264,16 @@ def test_each_stack_gets_an_override_with_which_the_next_audit_passes(capsys):
     assert "node.labels.forum_db-data-" in forum
     assert "forum" not in wiki
     (command,) = (line for line in output.splitlines() if line.startswith("  simswarm audit"))
+    assert "--against" not in command
     assert run([*shlex.split(command)[1:], *options]) == 0
+
+
+@pytest.mark.slow
+def test_the_commands_for_a_single_stack_use_its_given_name(capsys):
+    write(wiki=stack({"db": DB}))
+    run(["audit", "prod=wiki/stack.yml", "--fix", "fixes.yml", "--nodes", "2", "-j", "1"])
+    output = "".join(capsys.readouterr())
+    assert "-c fixes.yml prod\n" in output
+    assert "desired-state=running prod_db " in output
+    assert "simswarm audit prod=wiki/stack.yml,fixes.yml\n" in output
+    assert "STACK" not in output + Path("fixes.yml").read_text()

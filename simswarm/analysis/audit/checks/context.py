@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from simswarm.analysis.audit.experiments.kinds import Experiment
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import Subject, parse
@@ -53,6 +54,12 @@ def has_assumed_nodes(setup: Setup, profile: Profile) -> bool:
         for constraint in parse(profile.spec.task.placement.constraints)
     )
     return selects_nodes and not setup.audit_input.has_known_nodes(profile.spec)
+
+
+def is_lack_of_room_certain(audit_input: AuditInput, profile: Profile) -> bool:
+    """Return True if a task that fits on no eligible node wouldn't fit on the real ones either."""
+    is_capacity_known = audit_input.has_known_capacity(profile.spec)
+    return is_capacity_known or not profile.is_replicated or len(profile.nodes) == 1
 
 
 def list_start_assumptions(profile: Profile) -> tuple[str, ...]:

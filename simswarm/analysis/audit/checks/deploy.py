@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
 from simswarm.analysis.audit.checks.upgrades import (
     VersionChange,
     build_refusing_image,
@@ -26,7 +27,6 @@ from simswarm.runner.results.result import Json
 from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
 from simswarm.scenario.service_data import DataDirectory
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
 _REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
 _ERROR_PREFIX = re.compile(r"Error response from daemon: |rpc error: code = \w+ desc = ")
@@ -76,8 +76,7 @@ def is_placement_certain(transition: Transition, profile: Profile) -> bool:
     audit_input = transition.new.audit_input
     if not profile.nodes:
         return audit_input.has_known_nodes(profile.spec)
-    is_capacity_known = audit_input.has_known_capacity(profile.spec)
-    return is_capacity_known or not profile.is_replicated or len(profile.nodes) == 1
+    return is_lack_of_room_certain(audit_input, profile)
 
 
 # ── refused and stuck updates ────────────────────────────────────────────────────────────────
@@ -125,7 +124,7 @@ def _report_stuck_update(change: Change, effect: Effect) -> DeployWeakness:
     keys: tuple[str, ...]
     if not change.after.nodes:
         keys, advice = CONSTRAINTS_KEY, "label a node before the deploy, or correct the constraint"
-    elif (change.after.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+    elif change.after.starts_first:
         keys, advice = UPDATE_KEY, "use order: stop-first, or leave capacity for one more task"
     else:
         keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"

@@ -15,7 +15,6 @@ from simswarm.analysis.audit.services.memory_usage import find_known_node_sizes,
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.docker.units import format_size
 from simswarm.scenario.model.images import MemoryLeak
-from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
 
 def may_run_out_of_memory(setup: Setup) -> bool:
@@ -33,7 +32,7 @@ def _may_fill_node(setup: Setup) -> bool:
 
     def compute_worst_usage(profile: Profile) -> int:
         tasks = profile.tasks if profile.is_replicated else 1
-        overlap = 2 if _starts_first(profile) else 1
+        overlap = 2 if profile.starts_first else 1
         return tasks * overlap * get_peak_memory(scenario, profile.spec)
 
     profiles = setup.profiles.values()
@@ -41,10 +40,6 @@ def _may_fill_node(setup: Setup) -> bool:
         size < sum(compute_worst_usage(profile) for profile in profiles if node in profile.nodes)
         for node, size in find_known_node_sizes(setup.audit_input).items()
     )
-
-
-def _starts_first(profile: Profile) -> bool:
-    return (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST
 
 
 def list_memory_tests(setup: Setup, fault_free: Observation) -> Iterator[MemoryTest]:
@@ -59,7 +54,7 @@ def list_memory_tests(setup: Setup, fault_free: Observation) -> Iterator[MemoryT
             yield from (MemoryTest(Crash((node,), seed=seed)) for node in setup.nodes)
         yield MemoryTest(Patch())
     for name, profile in setup.profiles.items():
-        if _starts_first(profile) and get_peak_memory(setup.audit_input.scenario, profile.spec):
+        if profile.starts_first and get_peak_memory(setup.audit_input.scenario, profile.spec):
             yield MemoryTest(Release(name, "good"))
 
 

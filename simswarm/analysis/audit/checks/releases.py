@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from simswarm.analysis.audit.checks.context import (
     Context,
+    is_lack_of_room_certain,
     list_health_assumptions,
     list_start_assumptions,
 )
@@ -50,9 +51,8 @@ def check_broken_release(context: Context, profile: Profile, effect: Effect) -> 
 def check_good_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
     """Return a weakness if a good release gets stuck or causes failed requests."""
     name, seconds = profile.name, compute_downtime(effect)
-    is_capacity_known = context.setup.audit_input.has_known_capacity(profile.spec)
-    is_sure = is_capacity_known or not profile.is_replicated or len(profile.nodes) == 1
-    if effect.update == "updating" and effect.pending and is_sure:
+    is_certain = is_lack_of_room_certain(context.setup.audit_input, profile)
+    if effect.update == "updating" and effect.pending and is_certain:
         cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
         completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
         message = f"a deploy of {name} never completes"

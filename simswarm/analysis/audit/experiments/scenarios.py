@@ -39,7 +39,6 @@ from simswarm.runner.results.result import Json
 from simswarm.scenario.grammar.quantities import serialize_used_memory
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 from simswarm.worlds.sim.machine.known_images import find_known_versions
 
 
@@ -171,8 +170,7 @@ def has_requests(setup: Setup, experiment: Experiment) -> bool:
     if not isinstance(experiment, Release) or experiment.kind in ("slow", "relocated"):
         return False
     profile = setup.profiles[experiment.service]
-    order = (profile.spec.update or UpdateConfig()).order
-    overlaps = profile.tasks > 1 or order == UpdateOrder.START_FIRST
+    overlaps = profile.tasks > 1 or profile.starts_first
     return overlaps and profile.route is not None and profile.route.flow is not None
 
 

@@ -16,7 +16,6 @@ from simswarm.scenario.loading.node_traits import count_required_nodes
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.service_data import find_mount_point
 from simswarm.swarm.model.image_names import repository
-from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
 _RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")
 
@@ -40,7 +39,7 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
                 "quorum members that share a node get pinned to that same node; "
                 "to separate them, move a member and its data to another node"
             )
-        if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+        if profile.starts_first:
             keys = {**keys, **STOP_FIRST}
             tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
         return Proposal(description, keys, tuple(tradeoff), pin)

@@ -20,7 +20,7 @@ from simswarm.analysis.audit.fixes.safety import (
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.model.specs import FailureAction, UpdateConfig, UpdateOrder
+from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 _NO_FAILURE_RATIO = 0.001
 """A ratio that tolerates no failed task. Docker ignores a 0 in an override file."""
@@ -52,7 +52,7 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
             return Proposal("the old task must stop before the new one starts", is_limitation=True)
         condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
         return Proposal(f"a health check and order: start-first, {condition}")
-    return Proposal("none found; see docs/how-to/deploy.md for other possible causes")
+    return Proposal('none found; the guide "Deploy without losing a request" has other causes')
 
 
 def _build_update_settings(
@@ -69,13 +69,13 @@ def _build_update_settings(
 
     # Adding a health check replaces the tasks, which empties a store without a volume.
     can_restart = is_data_safe_during_restart(setup, profile)
-    has_spare_task = can_overlap or profile.tasks > 1 or update.order == UpdateOrder.START_FIRST
+    has_spare_task = can_overlap or profile.tasks > 1 or profile.starts_first
     check_helps = has_spare_task or is_broken
     if not profile.has_health_check and profile.route and check_helps and can_restart:
         keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
         keys["healthcheck", "start_period"] = "60s"
         parts.append("a health check")
-    if can_overlap and update.order != UpdateOrder.START_FIRST:
+    if can_overlap and not profile.starts_first:
         set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
     elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:

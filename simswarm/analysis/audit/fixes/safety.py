@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
-from simswarm.swarm.model.specs import Resources, UpdateConfig, UpdateOrder
+from simswarm.swarm.model.specs import Resources
 
 UNSAFE = "this restarts the task, so first make sure that it keeps its data"
 IF_STATELESS = "if it keeps no state in its container"
@@ -30,7 +30,7 @@ def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
         return False
     if not storage.has_data_mount:
         return not (storage.is_store or profile.quorum)
-    if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+    if profile.starts_first:
         return False
     if not storage.local or not profile.is_replicated:
         return True

@@ -166,12 +166,12 @@ def _find_proposals_to_drop(
     ]
     if capacity_findings and adding_tasks:
         for key in suspects or adding_tasks:
-            yield key, f"none: with {chosen[key].description}, {capacity_findings[0].message}"
+            yield key, f"none found; with {chosen[key].description}, {capacity_findings[0].message}"
         return
     baseline = trial.setup.baseline
     for key, proposal in chosen.items():
         if baseline is None or key[1] not in baseline.services:
-            yield key, f"none: with {proposal.description}, the service never starts"
+            yield key, f"none found; with {proposal.description}, the service never starts"
         elif incomplete_reason := _find_inconclusive_reason(before[key], original, trial):
             yield (
                 key,

@@ -15,6 +15,7 @@ from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDeclarations
 from simswarm.analysis.audit.inputs.missing_input import MissingInput
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
+from simswarm.analysis.audit.inputs.service_references import remove_service_references
 from simswarm.analysis.audit.inputs.stack_names import NameChange
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
@@ -25,6 +26,7 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes, may_tar
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
+from simswarm.scenario.services import Services
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.model.constraints import Subject, parse
 from simswarm.swarm.model.specs import Resources, ServiceSpec
@@ -146,7 +148,8 @@ class AuditInput:
                 for key, definition in file.get("services", {}).items()
                 if f"{prefix}{key}" not in services
             }
-        return replace(self, data=remove_service_references(self.data, services), stacks=stacks)
+        data = remove_service_references(self.data, services, Services(self.scenario))
+        return replace(self, data=data, stacks=stacks)
 
     def with_override(
         self, services: Mapping[str, Json], labels: Mapping[str, str], version: str | None
@@ -184,32 +187,3 @@ def list_stack_files(stacks: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:
         locked = content.get(LOCKED, {})
         prefix = f"{locked['namespace']['name']}_" if "namespace" in locked else ""
         yield from ((prefix, file) for file in (content, *locked.get("more", ())))
-
-
-def remove_service_references(data: Json, services: Collection[str]) -> Json:
-    """Remove services from a scenario's `copy`, `applications` and `traffic`."""
-
-    def application(keys: Json) -> Json:
-        keys = dict(keys)
-        if "calls" in keys:
-            keys["calls"] = [call for call in keys["calls"] if call.get("to") not in services]
-        if "needs" in keys:
-            keys["needs"] = {to: how for to, how in keys["needs"].items() if to not in services}
-        return keys
-
-    if "copy" in data:
-        known = data["copy"]["services"].items()
-        data = data | {
-            "copy": {"services": {key: service for key, service in known if key not in services}}
-        }
-    applications = data.get("applications", {}).items()
-    return data | {
-        "applications": {
-            key: application(keys) for key, keys in applications if key not in services
-        },
-        "traffic": [
-            flow
-            for flow in data.get("traffic", ())
-            if not any(flow.get(key) in services for key in ("to", "through", "from"))
-        ],
-    }

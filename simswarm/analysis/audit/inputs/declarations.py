@@ -171,10 +171,27 @@ class _FileReader:
         applications = {}
         for name, keys in explicit.get("applications", {}).items():
             if service := self._resolve_service(name, (LOCKED, "applications", name), key=True):
+                if isinstance(state := keys.get("state"), Mapping):
+                    keys["state"] = {"quorum": self._qualify_members(state["quorum"])}
                 applications[service] = keys
                 declarations.applications_source = self._source
         declarations.applications = _merge_sections(declarations.applications, applications)
         declarations.images = _merge_sections(declarations.images, explicit.get("images", {}))
+
+    def _qualify_members(self, members: Sequence[str]) -> list[str]:
+        """Return the full names of a quorum's members; other stacks may use the same aliases."""
+        names = []
+        for member in members:
+            if member in self._services:
+                names.append(self._services[member])
+                continue
+            with_alias = [
+                spec.name
+                for spec in self._stack.services
+                if any(member in network.aliases for network in spec.task.networks)
+            ]
+            names += with_alias or [member]
+        return names
 
     def _qualify_volume(self, name: str) -> str:
         """Return the name that a volume of the stack has in the swarm; leave a path unchanged."""

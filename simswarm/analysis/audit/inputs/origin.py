@@ -27,6 +27,18 @@ class StackOrigin:
     """The `version` of its first file."""
     variables: frozenset[str]
     """The names of the variables that its files use."""
+    given_name: str = ""
+    """The name that the user gave to a single stack. Unlike `name`, it prefixes no service."""
+
+    @property
+    def deployed_name(self) -> str:
+        """The stack's name in a Docker command, or a placeholder if it is unknown."""
+        return self.name or self.given_name or "STACK"
+
+    @property
+    def missing_prefix(self) -> str:
+        """The prefix that a service has in a Docker command, but not in the audit."""
+        return "" if self.name else f"{self.deployed_name}_"
 
     @property
     def files(self) -> list[str]:

@@ -35,7 +35,7 @@ class NamedVersions(NamedTuple):
     old: AuditInput
     new: AuditInput
     assumed_stack_name: str | None
-    """The stack's name, if the versions share an object only when deployed under that name."""
+    """The guessed name of the stack, if the versions share an object only under that name."""
 
 
 def name_own_objects(old: AuditInput, new: AuditInput) -> NamedVersions:
@@ -47,16 +47,18 @@ def name_own_objects(old: AuditInput, new: AuditInput) -> NamedVersions:
     def is_spelled_out(key: ObjectName, stack: str) -> bool:
         return ObjectName(key.section, add_stack_prefix(stack, key.name)) in full_names
 
+    given = new.origins[0].given_name or old.origins[0].given_name
     # A stack is usually named after its file or its directory.
     likely = (new.name, Path(new.locate_key(None).file).absolute().parent.name)
-    stack = next((name for name in likely if any(is_spelled_out(key, name) for key in own)), None)
-    prefix = stack or UNKNOWN
+    guesses = (name for name in likely if any(is_spelled_out(key, name) for key in own))
+    assumed = None if given else next(guesses, None)
+    prefix = given or assumed or UNKNOWN
     names = {
         key: add_stack_prefix(prefix, key.name)
         for key in own
         if key in full_names or is_spelled_out(key, prefix)
     }
-    return NamedVersions(_write_names(old, names), _write_names(new, names), stack)
+    return NamedVersions(_write_names(old, names), _write_names(new, names), assumed)
 
 
 def name_volumes_of_renamed_stacks(

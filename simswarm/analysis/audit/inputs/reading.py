@@ -18,7 +18,6 @@ from simswarm.analysis.audit.inputs.audit_input import (
     NODE_STATES,
     AuditInput,
     list_stack_files,
-    remove_service_references,
 )
 from simswarm.analysis.audit.inputs.declarations import read_stack_declarations
 from simswarm.analysis.audit.inputs.missing_input import collect_missing_input
@@ -32,12 +31,13 @@ from simswarm.analysis.audit.inputs.paths import (
     list_first_files,
     make_absolute,
 )
+from simswarm.analysis.audit.inputs.service_references import remove_service_references
 from simswarm.analysis.audit.inputs.stack_sharing import (
     declare_as_existing,
     declare_as_external,
-    describe_network_conflicts,
     describe_unprefixed_names,
     find_shared_resources,
+    require_distinct_networks,
     require_distinct_ports,
 )
 from simswarm.analysis.surroundings import dump_explicit_settings
@@ -66,6 +66,7 @@ from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
+from simswarm.scenario.services import Services
 from simswarm.scenario.text.confinement import Confinement, build_file_allowlist
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
@@ -124,7 +125,9 @@ def read_audit_input(
     require_supported_scenario(environment)
     if not reading.scenario.services:
         raise ScenarioError(f"{files[0]} has no services, so there is nothing to audit")
-    require_distinct_ports(reading.stacks[: len(reading.scenario.stack)])
+    initial_stacks = reading.stacks[: len(reading.scenario.stack)]
+    require_distinct_ports(initial_stacks)
+    require_distinct_networks(initial_stacks)
     audit_input = _build_audit_input(name, reading, environment)
     audit_input = _add_declarations(audit_input, reading, is_older=bool(newer_files))
     if options.nodes is not None:
@@ -192,12 +195,10 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
     if environment.copy_of is not None:
         node_states += _build_node_events_from_copy(environment.copy_of)
         data |= _strip_task_placements(environment.copy_of, own)
+    absent = {*others, *environment.applications} - own
+    data = remove_service_references(data, absent, Services(scenario))
     return AuditInput(
-        {
-            "simswarm": 1,
-            "name": name,
-            **remove_service_references(data, {*others, *environment.applications} - own),
-        },
+        {"simswarm": 1, "name": name, **data},
         {stack.name: declare_as_external(stack, shared) for stack in scenario.stack},
         list(map(build_stack_origin, scenario.stack, reading.stacks)),
         cluster_knowledge=(
@@ -208,7 +209,6 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
         node_states=node_states,
         warnings=(
             *scenario.origin.file_warnings,
-            *describe_network_conflicts(scenario.stack),
             *describe_unprefixed_names(environment.applications.keys() - own, reading.stacks),
             *_describe_unknown_services(environment, own | others),
         ),

@@ -79,7 +79,7 @@ def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
 def select_stacks(
     arguments: Sequence[StackArgument], options: InputOptions, warn: Warn
 ) -> StackPaths:
-    """Return the stacks that arguments stand for. A single stack needs no name, and gets none.
+    """Return the stacks that arguments stand for. A single stack is simulated without a name.
 
     Raises:
         ScenarioError: A file or a name is invalid, or a directory contains no stack.

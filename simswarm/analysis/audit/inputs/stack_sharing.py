@@ -21,6 +21,7 @@ from simswarm.swarm.model.secrets_configs import KINDS
 from simswarm.swarm.model.specs import Port, ServiceSpec
 
 _PORT_HINT = "Swarm refuses the second deploy; change one of the ports, or use a shared proxy"
+_NETWORK_HINT = "Docker refuses the second deploy; add 'external: true' in one of the stacks"
 
 
 def find_shared_resources(stacks: Sequence[Stack]) -> set[Named]:
@@ -58,20 +59,6 @@ def declare_as_external(stack: Stack, shared: Collection[Named]) -> Json:
     return content
 
 
-def describe_network_conflicts(stacks: Sequence[Stack]) -> Iterator[str]:
-    """Yield a warning for each network that two stacks both create."""
-    creators: dict[str, str] = {}
-    for stack in stacks:
-        for network in find_used_networks(stack.config, None).values():
-            if network.external or not network.name:
-                continue
-            if (first := creators.setdefault(network.name, stack.name)) != stack.name:
-                yield (
-                    f"the stacks {first} and {stack.name} both create the network {network.name}; "
-                    "Docker refuses the second deploy, unless one has 'external: true'"
-                )
-
-
 def describe_unprefixed_names(
     applications: Collection[str], stacks: Sequence[LoadedStack]
 ) -> Iterator[str]:
@@ -80,6 +67,27 @@ def describe_unprefixed_names(
         for spec in stack.services:
             if stack.prefix and (key := spec.name.removeprefix(stack.prefix)) in applications:
                 yield f"applications.{key} is ignored: among several stacks, write {spec.name}"
+
+
+def require_distinct_networks(stacks: Sequence[LoadedStack]) -> None:
+    """Check that no two stacks create a network of the same name.
+
+    Raises:
+        ScenarioErrors: Two stacks create the same network.
+    """
+    problems = []
+    creators: dict[str, LoadedStack] = {}
+    for stack in stacks:
+        for key, network in find_used_networks(stack.config, None).items():
+            if network.external or not network.name:
+                continue
+            if (first := creators.setdefault(network.name, stack)) is not stack:
+                message = f"{first.document.file} creates the network {network.name} too"
+                path = (*stack.base, "networks", key)
+                problem = stack.document.problem("E160", message, path, _NETWORK_HINT, key=True)
+                problems.append(problem)
+    if problems:
+        raise ScenarioErrors(problems)
 
 
 def require_distinct_ports(stacks: Sequence[LoadedStack]) -> None:

@@ -53,7 +53,7 @@ def read_versions(
     """
     stacks = select_stacks(arguments, options, warn)
     files, old = list_files(stacks), None
-    current = read_audit_input(stacks, options)
+    current = _add_given_name(read_audit_input(stacks, options), arguments)
     current = replace(current, skipped_files=_list_skipped_files(arguments, files))
     if against is not None:
         given_names = [argument.name for argument in arguments if argument.name]
@@ -69,8 +69,17 @@ def read_versions(
         current = replace(current, comparison_scope=scope, renamed_stacks=renamed)
         if older.matched:
             with _attribute_errors_to_old_version():
-                old = read_audit_input(older.matched, options, stacks)
+                old = _add_given_name(read_audit_input(older.matched, options, stacks), against)
     return Versions(current, old, files)
+
+
+def _add_given_name(audit_input: AuditInput, arguments: Sequence[StackArgument]) -> AuditInput:
+    """Record the name in `NAME=FILE` for a single stack, which is simulated without a name."""
+    origin, *others = audit_input.origins
+    names = {argument.name for argument in arguments}
+    if others or origin.name or len(names) != 1:
+        return audit_input
+    return replace(audit_input, origins=[replace(origin, given_name=names.pop())])
 
 
 @contextmanager

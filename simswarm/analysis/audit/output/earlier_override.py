@@ -18,7 +18,6 @@ from simswarm.analysis.audit.output.saving import read_generated_file
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 
 # Anybody can forge a checksum, so only harmless names are taken from the file.
 _SERVICE = re.compile(r"""^  ["']?([\w.-]+)["']?:\n((?:    .*\n)+)""", re.MULTILINE)
@@ -75,10 +74,11 @@ class EarlierOverride:
                 )
                 if not is_pinned:
                     yield f"the constraint 'node.labels.{self.labels[name]} == true' of {name}"
-            if name in self.stop_first_services and storage.has_data_mount:
-                starts_first = (spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST
-                if starts_first and "order" not in deploy.get("update_config", {}):
-                    yield f"'order: stop-first' of {name}"
+            keeps_start_first = profile.starts_first and "order" not in deploy.get(
+                "update_config", {}
+            )
+            if name in self.stop_first_services and storage.has_data_mount and keeps_start_first:
+                yield f"'order: stop-first' of {name}"
 
 
 def read_earlier_override(path: Path, stack: str = "") -> EarlierOverride:

@@ -40,14 +40,11 @@ def format_manual_edits(changes: Changes, origins: Iterable[StackOrigin]) -> Ite
         )
 
 
-def format_label_commands(
-    pins: Iterable[Pin], nodes: Nodes, *, has_full_names: bool = False
-) -> Iterator[str]:
+def format_label_commands(pins: Iterable[Pin], nodes: Nodes, *, prefix: str) -> Iterator[str]:
     """Yield the shell commands that label the nodes before the override is deployed.
 
-    With `has_full_names`, the names of the services already begin with those of their stacks.
+    `prefix` turns the name of a service in the audit into its name in the swarm.
     """
-    prefix = "" if has_full_names else "STACK_"
     for pin in pins:
         known = {nodes.get(service) for service in pin.services}
         node = known.pop() if len(known) == 1 else None
@@ -69,7 +66,7 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
     if pins:
         remarks += ["First label the node that has the data; elsewhere, a service starts empty."]
         remarks += ["A second deployment of this stack needs labels of its own: rename them."]
-    commands = format_label_commands(pins, nodes, has_full_names=bool(origin.name))
+    commands = format_label_commands(pins, nodes, prefix=origin.missing_prefix)
     services = origin.select(changes.override)
     if services:
         remarks += [f"  {line}" for line in (*commands, deploy)]

@@ -30,6 +30,7 @@ from simswarm.swarm.model.specs import (
     Replicated,
     RestartPolicy,
     ServiceSpec,
+    UpdateOrder,
     get_desired_task_count,
 )
 from simswarm.worlds.sim.machine.known_images import find_known_image
@@ -105,6 +106,11 @@ class Profile:
         # Redis responds to a health check even while it loads its data.
         is_cache = self.storage.data.image.in_memory_command is not None
         return self.storage.has_stateless_image or is_cache
+
+    @property
+    def starts_first(self) -> bool:
+        """True if an update starts each new task before it stops the old one."""
+        return self.spec.update is not None and self.spec.update.order == UpdateOrder.START_FIRST
 
     @property
     def restart(self) -> RestartPolicy:

@@ -7,6 +7,7 @@ wrong quorum would hide the outage that the failure of one member causes.
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator
 
 from simswarm.scenario import proxies
 from simswarm.scenario.inference import find_service_references, infer_applications, strip_digits
@@ -59,6 +60,25 @@ def find_quorums(scenario: Scenario, services: Services) -> dict[str, tuple[str,
         for name, members in quorums.items()
         if all(quorums.get(member) == members for member in members)
     }
+
+
+def describe_reduced_quorums(scenario: Scenario, audited: Collection[str]) -> Iterator[str]:
+    """Yield the declared quorums whose majority is smaller without their skipped members.
+
+    The experiments would let such a quorum survive more failures than it does.
+    """
+    services, quorums = Services(scenario), set()
+    for name, application in scenario.applications.items():
+        if isinstance(application.state, Quorum):
+            listed = map(services.find_preferring_exact_name, (name, *application.state.quorum))
+            quorums.add(tuple(sorted({member.name for meant in listed for member in meant})))
+    for members in sorted(quorums):
+        # The others still wait for a member with 0 replicas.
+        votes = {name: max(1, _count_members(services.by_name[name])) for name in members}
+        remaining = sum(votes[name] for name in members if name in audited)
+        if remaining and remaining // 2 < sum(votes.values()) // 2:
+            skipped = ", ".join(name for name in members if name not in audited)
+            yield f"the quorum of {', '.join(members)}, since the experiments omit {skipped}"
 
 
 def _count_members(service: KnownService) -> int:

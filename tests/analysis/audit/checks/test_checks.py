@@ -176,7 +176,7 @@ def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
     )
     (entry,) = (one for one in report.entries if one.finding.check == "single-replica")
     assert entry.fix is None
-    assert entry.advice.startswith("none: with replicas: 2")
+    assert entry.advice.startswith("none found; with replicas: 2")
 
 
 def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path):

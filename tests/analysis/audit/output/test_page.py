@@ -119,6 +119,13 @@ def test_the_page_has_a_limited_number_of_runs_which_share_the_viewer(report, mo
     assert html.count("class RunView") == 1
 
 
+def test_brief_downtimes_have_runs_too(report):
+    entries = summarize(report).brief_downtimes.entries[:1]
+    brief = replace(report, entries=entries)
+    html = document.render_audit_page(brief, summarize(brief), Path("out"), InProcess()).html
+    assert html.count("watch at ") == 1
+
+
 def test_failed_requests_open_at_the_first_failure():
     stack = SCENARIO.replace('image: "web:1"', 'image: "web:1", ports: ["80:80"]')
     scenario = (

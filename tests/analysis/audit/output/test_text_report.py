@@ -37,6 +37,10 @@ def only(report, service):
     return replace(report, entries=entries)
 
 
+def test_the_default_report_names_the_start_time_on_which_the_table_rests(report):
+    assert any("listens 2 s after its start" in line for line in report.input_assumptions)
+
+
 def test_the_table_comes_first_and_the_defaults_come_once_and_last(report):
     lines = list(TextReport(report, summarize(report), None).format_short())
     text = "\n".join(lines)

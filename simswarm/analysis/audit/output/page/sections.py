@@ -150,8 +150,7 @@ def _render_changes(group: Group, report: Report) -> Iterator[str]:
     keys = reduce(deep_merge, (change.complete for change in changes), Json())
     pins = dict.fromkeys(pin for change in changes for pin in change.pins)
     if pins:
-        has_full_names = any(origin.name for origin in report.origins)
-        commands = format_label_commands(pins, {}, has_full_names=has_full_names)
+        commands = format_label_commands(pins, {}, prefix=report.origins[0].missing_prefix)
         yield _render_code(["# Before you deploy:", *commands])
     services_by_snippet: dict[tuple[str, ...], list[str]] = {}
     for service in keys:

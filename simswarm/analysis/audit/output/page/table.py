@@ -8,8 +8,6 @@ from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS, format_
 from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report, get_report_column
 from simswarm.report.viewer.page import escape_html
 
-"""The statuses whose label differs from their name."""
-
 
 def get_status(entry: Entry) -> str:
     """Return the CSS class of a finding: `accepted`, `limitation`, or else its severity."""
