@@ -408,7 +408,7 @@ def _print_report(
     body = text.format_verbose() if state.verbose else text.format_short()
     print_text(*body, *text.format_verdict(), wrap=False)
     for line in format_next_steps(
-        report, threshold, folder, is_verbose=state.verbose, can_fix=can_fix
+        report, threshold, folder, text.width, is_verbose=state.verbose, can_fix=can_fix
     ):
         print_detail(line, wrap=False)
     if state.format in PIPELINE_FORMATS:

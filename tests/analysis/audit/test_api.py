@@ -1,4 +1,4 @@
-"""What `simswarm.audit` tells its caller besides the findings."""
+"""Besides its findings, `simswarm.audit` gives its caller warnings and a verdict."""
 
 import pytest
 
