@@ -204,6 +204,16 @@ ASSUMED = {
         with_db("mysql:9", ["rows:/var/lib/mysql"]),
         "db can use its data after the version change from 8 to 9",
     ),
+    "earlier series of MySQL": (
+        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
+        with_db("mysql:8.0", ["rows:/var/lib/mysql"]),
+        "from mysql:8.4 to mysql:8.0",
+    ),
+    "MariaDB instead of MySQL": (
+        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
+        with_db("mariadb:11.4", ["rows:/var/lib/mysql"]),
+        "from mysql:8.4 to mariadb:11.4",
+    ),
     "major version with a digest": (
         stack(),
         with_db(f"postgres:17@sha256:{'a' * 64}"),

@@ -14,6 +14,7 @@ from simswarm.worlds.sim.machine.known_images import parse_major_version
 
 _LAST_TWO_PART_VERSION = 9
 """Until PostgreSQL 9.6, the first two numbers of a version were the major version."""
+_MINOR_VERSION = re.compile(r":v?\d+\.(\d+)")
 
 
 class VersionChange(NamedTuple):
@@ -29,10 +30,10 @@ class VersionChange(NamedTuple):
 
 
 def find_version_change(change: Change) -> VersionChange | None:
-    """Return the change of a database's major version, if the tags show or suggest one."""
+    """Return a change of a database's version or program that its data may not survive."""
     profiles = change.before, change.after
     old, new = map(_find_major_version, profiles)
-    if old == new or not all(profile.storage.data.runs_server for profile in profiles):
+    if not all(profile.storage.data.runs_server for profile in profiles):
         return None
     if not any(directory.is_exclusive for directory in change.kept_directories):
         return None
@@ -42,7 +43,12 @@ def find_version_change(change: Change) -> VersionChange | None:
     refuses_any_change = all(image.refuses_other_versions for image in facts)
     is_database = has_public_tags or all(profile.storage.is_database for profile in profiles)
     is_same_database = is_database and repository(images[0]) == repository(images[1])
-    if not (refuses_any_change or is_same_database):
+    if has_public_tags and not refuses_any_change:
+        # MySQL 8.0 refuses the data of 8.4, and MariaDB may refuse that of MySQL.
+        is_other_program = facts[0].names != facts[1].names
+        if is_other_program or (old == new and _lowers_minor_version(*images)):
+            return VersionChange(images[0], images[1], is_refused=False)
+    if old == new or not (refuses_any_change or is_same_database):
         return None
     if old is None or new is None:
         return VersionChange(old or images[0], new or images[1], is_refused=False)
@@ -71,6 +77,11 @@ def build_refusing_image(transition: Transition, change: Change) -> Json:
     if any(transition.old.get_image_key(name) == key for name in transition.old.profiles):
         return {}
     return {key: {"listen": "never", "exit": {"after": "1s", "code": 1}}}
+
+
+def _lowers_minor_version(old_image: str, new_image: str) -> bool:
+    old, new = _MINOR_VERSION.search(old_image), _MINOR_VERSION.search(new_image)
+    return old is not None and new is not None and int(new[1]) < int(old[1])
 
 
 def _find_major_version(profile: Profile) -> str | None:
