@@ -53,7 +53,7 @@ class TextReport:
             [
                 *self._format_one_line_groups(),
                 *self._format_unchecked(),
-                *self._format_list("assumed", self.report.input_assumptions),
+                *self._format_list("assumed", self._list_main_assumptions()),
             ],
         )
 
@@ -180,6 +180,12 @@ class TextReport:
     def _format_unchecked(self) -> Iterator[str]:
         for reason in self.report.unchecked:
             yield from self._wrap("not checked  ", reason)
+
+    def _list_main_assumptions(self) -> Iterator[str]:
+        """Yield the assumptions about the input, and the number of the others."""
+        yield from self.report.input_assumptions
+        if others := len(self.report.routine_assumptions):
+            yield f"-v lists {plural(others, 'further assumption')}"
 
     def _list_routes(self) -> Iterator[str]:
         """Yield each request route, omitting routes that are a prefix of another."""

@@ -50,6 +50,7 @@ _DATABASE_CLIENT = re.compile(
     r"|(redis|valkey|keydb)-cli|clickhouse-client|cypher-shell|etcdctl|rabbitmq(ctl|admin))\s"
 )
 _KEEPS_RUNNING = re.compile(r"\b(while (?!!)|(watch|crond?|tail|infinity|monitor|p?subscribe)\b)")
+"""Words with which a database client keeps running. `while !` only waits for the server."""
 _DAEMON_HINT = re.compile(
     r"^\S*((node|dockerd)[-_]exporter|cadvisor)"
     r"|\s(sidekiq|g?unicorn|uvicorn|puma)(\s|$)"
@@ -57,18 +58,17 @@ _DAEMON_HINT = re.compile(
 )
 """Images, programs and flags that make sense only for a program that keeps running."""
 _ENDLESS_LOOP = re.compile(r"\bwhile (true|:)\s*[;\n](?!.*\b(break|exit)\b)", re.DOTALL)
+"""A loop that is certain not to end."""
 _LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
+"""Words that suggest that a script may keep running."""
 
 
 def runs_one_off_command(container: ContainerSpec) -> bool:
     """Return True if a container's last command is known to do its work once, and exit."""
-    script = " ".join((*container.command, *container.args)).strip("; \n")
-    command = re.split(r"&&|[;\n]", script)[-1]
-    if _LOOP.search(script) or _SERVER_COMMAND.search(command):
+    command = _find_last_command(container)
+    if _LOOP.search(_join_command(container)) or _SERVER_COMMAND.search(command):
         return False
-    # The value of a flag, as in `consume --queue import`, doesn't name the program.
-    program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
-    return _ONE_OFF_COMMAND.search(program) is not None
+    return _ONE_OFF_COMMAND.search(_strip_shell_and_flags(command)) is not None
 
 
 def is_evidently_one_off(service: KnownService) -> bool:
@@ -80,19 +80,30 @@ def is_evidently_one_off(service: KnownService) -> bool:
 
 def runs_server_command(service: KnownService) -> bool:
     """Return True if a service runs its image's default command, or a well-known server command."""
-    container = service.spec.task.container
-    # In `migrate && gunicorn app`, the last command is the one that keeps running.
-    script = " ".join((*container.command, *container.args)).strip("; \n")
-    command = re.split(r"&&|[;\n]", script)[-1].strip()
+    command = _find_last_command(service.spec.task.container)
     if _ONE_OFF_FLAGS.search(command):
         return False
     if not command or command.startswith("-"):
         return True
     command = re.sub(r"\bcelery (-A|--app)[ =]\S+", "celery", command)
-    # Only the words before the first flag name the program: not so in `psql -U postgres`.
-    program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
+    program = _strip_shell_and_flags(command)
     is_server = _SERVER_COMMAND.search(program) is not None or _starts_known_server(program)
     return is_server and not _ONE_OFF_KEYWORDS.search(program)
+
+
+def _join_command(container: ContainerSpec) -> str:
+    return " ".join((*container.command, *container.args))
+
+
+def _find_last_command(container: ContainerSpec) -> str:
+    """Return the command that decides whether a container exits: `serve` in `migrate && serve`."""
+    script = _join_command(container).strip("; \n")
+    return re.split(r"&&|[;\n]", script)[-1].strip()
+
+
+def _strip_shell_and_flags(command: str) -> str:
+    """Return the words that name the program: only `psql` of `sh -c psql -U postgres`."""
+    return re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
 
 
 def _starts_known_server(command: str) -> bool:
@@ -139,7 +150,7 @@ def may_run_once(
         is_daemon = _DAEMON_HINT.search(" ".join((container.image, *container.args))) is not None
         signs = (is_exposed, is_called, has_server_image, has_health_check, has_replicas, is_daemon)
         return not any(signs)
-    command = " ".join((*container.command, *container.args))
+    command = _join_command(container)
     if (
         ONE_SHOT.search(command)
         or _ONE_OFF_KEYWORDS.search(command)
@@ -175,7 +186,7 @@ def _runs_database_client(container: ContainerSpec, data: ServiceData) -> bool:
     """Return True if the image of a database runs its client instead, and not in a loop."""
     if data.runs_server or data.image.holds not in ("database", "store"):
         return False
-    script = " ".join((*container.command, *container.args))
+    script = _join_command(container)
     return _DATABASE_CLIENT.search(script) is not None and not _KEEPS_RUNNING.search(script)
 
 

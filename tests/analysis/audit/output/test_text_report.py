@@ -59,6 +59,15 @@ def test_brief_downtimes_share_a_line_unless_they_fail_the_audit(report):
     assert summarize(report, Threshold("blip", is_strict=True)).brief_downtimes is None
 
 
+def test_the_default_report_says_that_it_omits_assumptions(report):
+    def format_short(*omitted):
+        changed = replace(report, routine_assumptions=omitted)
+        return "\n".join(TextReport(changed, summarize(changed), None).format_short())
+
+    assert "-v lists 2 further assumptions" in format_short("one", "two")
+    assert "further assumption" not in format_short()
+
+
 def test_the_verbose_report_has_every_finding_and_assumption(report):
     text = TextReport(report, summarize(report), None, width=10_000)
     lines = "\n".join(text.format_verbose())
