@@ -103,14 +103,15 @@ fuzz: $(VENV)/.test
 bench: $(VENV)/.test
 	$(BIN)/python -m tools.benchmarks
 
+# Regenerate the pages of results/ that need no Docker, no idle machine and no third-party code.
 figures: $(VENV)/.test
-	$(BIN)/python -m tools.convergence_time
-	$(BIN)/python -m tools.figures
-	$(BIN)/python -m tools.fidelity
-	$(BIN)/python -m tools.timers
-	$(BIN)/python -m tools.servers
-	$(BIN)/python -m tools.mesh
-	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
+	$(BIN)/python -m tools.convergence_time --seeds 20
+	$(BIN)/python -m tools.fidelity --seeds 100
+	$(BIN)/python -m tools.servers --seeds 20
+	$(BIN)/python -m tools.mesh --seeds 10
+	for paper in "swim --trials 125" "lifeguard -D 16384 --seconds 48" demers raft refloated networkdb; do \
+	  $(BIN)/python -m tools.papers $$paper --fresh --out results/papers || exit; \
+	done
 
 # Generate notebooks/NAME.ipynb, including its outputs, from notebooks/NAME.py.
 notebooks: $(VENV)/.test

@@ -1,5 +1,7 @@
 """Checks the wheel and the sdist in `dist/`. `make release` builds both and runs this module.
 
+It first checks that every page of `results/` was measured with the current model version.
+
 With the oldest and the newest supported Python, it installs the wheel with the lowest dependency
 versions that `pyproject.toml` allows, and the sdist with the highest. Each installation is checked
 without extras, and then with all of them. The dependencies are downloaded with uv.
@@ -17,6 +19,7 @@ import tomllib
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from tests.meta.installation import check_commands, check_public_names, check_with_pytest, run
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -51,6 +54,15 @@ def find_untracked_files(sdist: Path, checkout: Path) -> list[str]:
         packed = {name.partition("/")[2] for name in archive.getnames()}
     tracked = run(["git", "ls-files", "-z"], checkout).split("\0")
     return sorted(packed - {*tracked, "PKG-INFO"})
+
+
+def find_outdated_pages(results: Path) -> list[str]:
+    """Return the pages in a directory that name no model version, or any but the current one."""
+    return [
+        page.relative_to(results).as_posix()
+        for page in sorted(results.rglob("*.md"))
+        if set(re.findall(r"model\s+version\s+(\d+)", page.read_text())) != {str(MODEL_VERSION)}
+    ]
 
 
 def check_archives(wheel: Path, sdist: Path) -> None:
@@ -96,6 +108,12 @@ def main() -> None:
         parser.error("expected one wheel and one sdist in dist/; run `make release`")
     wheel, sdist = wheels[0], sdists[0]
 
+    if outdated := find_outdated_pages(ROOT / "results"):
+        sys.exit(
+            f"FAIL     not measured with model version {MODEL_VERSION}: {', '.join(outdated)}\n"
+            "         regenerate these pages with the commands in results/README.md"
+        )
+    print(f"PASS     all pages of results/ name model version {MODEL_VERSION}", flush=True)
     check_archives(wheel, sdist)
     print("PASS     the sdist has only tracked files, and builds the same wheel", flush=True)
     digests = set()

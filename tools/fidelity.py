@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Executor
@@ -25,7 +26,6 @@ from simswarm.live.validate.runs import simulate
 from simswarm.runner.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.swarm.base.model_version import MODEL_VERSION
 from tools.origin import written_by
 from tools.recordings import read_recording
 
@@ -54,13 +54,10 @@ these rules: states, messages and counts must be equal or within the simulated
 range, the order of events must be possible, and the managers' delays must lie between the 0.5 % and
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.
-
-A command with `--only` compares only the recordings with that text in their names. The others keep
-their earlier results, so `model version` shows the version that each recording was compared with.
 """
 TABLE = """\
-| recording | model version | seeds | facts | equal | in range | shown | different |
-|---|---|---|---|---|---|---|---|"""
+| recording | facts | equal | in range | shown | different |
+|---|---|---|---|---|---|"""
 
 
 def compare_recording(name: str, seeds: int, pool: Executor) -> Comparison:
@@ -81,22 +78,10 @@ def section(name: str, found: Comparison) -> list[str]:
     return [*lines, f"Why it differs: {REASONS.get(name, 'not explained yet')}.", ""]
 
 
-def row(name: str, found: Comparison, seeds: int) -> str:
-    """Return a recording's row in the table at the top."""
+def count_verdicts(found: Comparison) -> list[int]:
+    """Return the number of facts, followed by the number with each verdict of `TABLE`."""
     verdicts = [row.verdict for row in found.rows]
-    counts = [verdicts.count(verdict) for verdict in ("equal", "inside", "shown", "different")]
-    cells = (name, MODEL_VERSION, seeds, len(verdicts), *counts)
-    return "| " + " | ".join(map(str, cells)) + " |"
-
-
-def earlier(page: Path) -> dict[str, tuple[str, str]]:
-    """Read the rows and sections of all recordings from the existing page."""
-    if not page.exists():
-        return {}
-    head, *sections = page.read_text().split("\n## ")
-    rows = {line.split(" | ")[0]: line for line in head.splitlines()}
-    named = {text.partition("\n")[0]: text.rstrip() for text in sections}
-    return {name: (rows[f"| {name}"], f"## {text}") for name, text in named.items()}
+    return [len(verdicts), *map(verdicts.count, ("equal", "inside", "shown", "different"))]
 
 
 def main() -> None:
@@ -104,34 +89,46 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=100)
     parser.add_argument(
-        "--only", default="", help="Recordings to compare again; the others keep their results."
+        "--only", default="", help="print the recordings with this text in their names; no page"
     )
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     args = parser.parse_args()
     if args.seeds < MIN_SEEDS:
         parser.error(f"--seeds must be at least {MIN_SEEDS} to compare times")
-    page, data_file = args.out / "fidelity.md", args.out / "fidelity.json"
+    origin = written_by(f"python -m tools.fidelity --seeds {args.seeds}")
     names = sorted(path.name.removesuffix(".jsonl.gz") for path in RECORDINGS.iterdir())
-    parts = earlier(page) if args.only else {}
-    data = json.loads(data_file.read_text()) if parts else {}
+    comparisons = {}
     with create_process_pool() as pool:
         for name in names:
             if args.only in name:
-                found = compare_recording(name, args.seeds, pool)
-                print(f"{name}: {summary(found)}", flush=True)
-                text = "\n".join(section(name, found)).rstrip()
-                parts[name] = row(name, found, args.seeds), text
-                facts = [row.to_json() for row in found.rows if row.verdict != "equal"]
-                data[name] = found.to_json() | {"facts": facts}
-    parts = dict(sorted(parts.items()))
-    table = [TABLE, *(line for line, _ in parts.values())]
-    args.out.mkdir(parents=True, exist_ok=True)
-    only = f" --only {args.only}" if args.only else ""
-    head = HEAD.format(origin=written_by(f"python -m tools.fidelity{only}"))
-    page.write_text(
-        "\n\n".join([head.rstrip(), "\n".join(table), *(s for _, s in parts.values())]) + "\n"
-    )
-    data_file.write_text(json.dumps(dict(sorted(data.items())), indent=0) + "\n")
+                comparisons[name] = compare_recording(name, args.seeds, pool)
+                print(f"{name}: {summary(comparisons[name])}", flush=True)
+    if args.only:
+        for name, found in comparisons.items():
+            print("", *section(name, found), sep="\n")
+        return
+    write(comparisons, origin, args.out)
+    different = {name for name, found in comparisons.items() if not found.same}
+    if unexplained := different - set(REASONS):
+        sys.exit(f"REASONS doesn't explain the differences of {', '.join(sorted(unexplained))}")
+
+
+def write(comparisons: dict[str, Comparison], origin: str, folder: Path) -> None:
+    """Write the page, and a JSON file with the facts that aren't equal."""
+    counts = [count_verdicts(found) for found in comparisons.values()]
+    totals = [sum(column) for column in zip(*counts, strict=True)]
+    lines = [HEAD.format(origin=origin), TABLE]
+    for name, numbers in zip([*comparisons, "**all**"], [*counts, totals], strict=True):
+        lines.append("| " + " | ".join(map(str, (name, *numbers))) + " |")
+    lines.append("")
+    data = {}
+    for name, found in comparisons.items():
+        lines += section(name, found)
+        facts = [row.to_json() for row in found.rows if row.verdict != "equal"]
+        data[name] = found.to_json() | {"facts": facts}
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "fidelity.md").write_text("\n".join(lines))
+    (folder / "fidelity.json").write_text(json.dumps(data, indent=0) + "\n")
 
 
 def markdown(comparison: Comparison) -> Iterator[str]:

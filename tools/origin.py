@@ -8,6 +8,8 @@ from pathlib import Path
 from simswarm.swarm.base.model_version import MODEL_VERSION
 
 ROOT = Path(__file__).resolve().parents[1]
+REPORTS = ROOT / "build" / "reports"
+"""The default directory of reports that aren't published in `results/`."""
 MEASURED = ("simswarm", "scenarios", "tools")
 """The directories that a measurement depends on."""
 

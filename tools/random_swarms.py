@@ -1,6 +1,6 @@
 """Checks that random swarms converge: runs many generated scenarios, each with its own time limit.
 
-    python -m tools.random_swarms [--runs 1000] [-j 2] [--first 0] [--out results]
+    python -m tools.random_swarms [--runs 1000] [-j 2] [--first 0] [--out DIR]
 
 A scenario is a swarm with services. For a minute and a half there are updates, drains and faults
 of all forms; then all faults but the loss of disks are undone. The swarm must converge within the
@@ -31,7 +31,7 @@ from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.testing.strategies import GeneratedScenario, list_failures, scenarios
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
-from tools.origin import written_by
+from tools.origin import REPORTS, written_by
 
 CHUNK = 100
 """Hypothesis begins with small examples, so smaller chunks would find little."""
@@ -148,7 +148,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=1000)
     parser.add_argument("--first", type=int, default=0, help="the first chunk")
     parser.add_argument("-j", "--jobs", type=int, default=2)
-    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    parser.add_argument("--out", type=Path, default=REPORTS)
     args = parser.parse_args()
     numbers = range(args.first, args.first + -(-args.runs // CHUNK))
     outcomes: list[Outcome] = []
@@ -163,7 +163,7 @@ def main() -> int:
             path = FAILURES / f"rest-{sha256(result.text.encode()).hexdigest()[:8]}.yaml"
             path.write_text(f"# {result.wrong[0]}\n{result.text}")
             print(f"{path}: {result.wrong[0]}")
-    args.out.mkdir(exist_ok=True)
+    args.out.mkdir(parents=True, exist_ok=True)
     (args.out / "random-swarms.md").write_text(page(outcomes))
     return 1 if any(outcome.wrong for outcome in outcomes) else 0
 

@@ -1,6 +1,6 @@
 """Compares the distributions of Swarm's timers over 200 seeds with their theoretical rules.
 
-    python -m tools.timers [--seeds 200] [--out results]
+    python -m tools.timers [--seeds 200] [--out DIR]
 
 Each rule is written below in a few lines, without simswarm's code: the random numbers that it
 draws, and the result. Its distribution is that of an even grid over these numbers. The command
@@ -25,9 +25,8 @@ from simswarm.runner.executor import create_process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
-from tools.origin import written_by
+from tools.origin import REPORTS, written_by
 
-ROOT = Path(__file__).resolve().parents[1]
 SHARES = (0.05, 0.25, 0.5, 0.75, 0.95)
 SUSPICIOUS = 0.001
 """With a smaller p-value, the runs don't follow the rule."""
@@ -301,7 +300,7 @@ def main() -> None:
     """Measure all timers and write the page."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=200)
-    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    parser.add_argument("--out", type=Path, default=REPORTS)
     args = parser.parse_args()
     rows, split = [], ""
     with create_process_pool() as pool:

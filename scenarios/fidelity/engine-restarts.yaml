@@ -1,5 +1,5 @@
 # Question: what does `systemctl restart docker` cost on a worker, and on the only manager?
-# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
+# The expectations also held on Docker Engine 28; `simswarm validate` repeats that comparison.
 simswarm: 1
 name: engine-restarts
 title: Graceful engine restart on a worker, then on the only manager

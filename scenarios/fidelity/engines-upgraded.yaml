@@ -1,5 +1,5 @@
 # Question: does the swarm stay available while the Docker package is upgraded on one node at a time?
-# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
+# The expectations also held on Docker Engine 28; `simswarm validate` repeats that comparison.
 simswarm: 1
 name: engines-upgraded
 title: Each node is drained, its engine is stopped and started, and it is activated again

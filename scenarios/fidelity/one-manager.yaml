@@ -1,5 +1,5 @@
 # Question: what happens while the only manager is down, and how soon are all replicas running again?
-# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
+# The expectations also held on Docker Engine 28; `simswarm validate` repeats that comparison.
 simswarm: 1
 name: one-manager
 title: The only manager loses power, and a container exits during the outage

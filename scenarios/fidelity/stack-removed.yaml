@@ -1,5 +1,5 @@
 # Question: can a stack be deployed again right after `docker stack rm`?
-# Also recorded on a real swarm running Docker Engine 28: see results/everyday.md.
+# The expectations also held on Docker Engine 28; `simswarm validate` repeats that comparison.
 simswarm: 1
 name: stack-removed
 title: A stack is removed and deployed again, at once and after a wait

@@ -9,6 +9,7 @@ from importlib.util import find_spec
 import pytest
 
 from simswarm.swarm.base.model_version import MODEL_VERSION
+from tests.release import find_outdated_pages
 from tools.origin import ROOT, written_by
 
 RESULTS = ROOT / "results"
@@ -16,7 +17,7 @@ INDEX = RESULTS / "README.md"
 PAGES = sorted(set(RESULTS.rglob("*.md")) - {INDEX})
 ORIGIN = re.compile(
     r"(?:Written|Measured) by `(?:make \w+|python -m (\S+)[^`]*)` at commit `[0-9a-f]{8,}` "
-    r"\((?:before )?model version \d+"
+    r"\(model version \d+"
 )
 
 
@@ -40,6 +41,16 @@ def test_a_page_names_its_commit_and_a_command_that_exists(page):
     origin = ORIGIN.search(page.read_text())
     assert origin, "use tools.origin.written_by"
     assert origin[1] is None or find_spec(origin[1])
+
+
+def test_a_release_refuses_pages_of_another_or_no_model_version(tmp_path):
+    current, previous = f"(model version {MODEL_VERSION})", f"(model version {MODEL_VERSION - 1})"
+    (tmp_path / "papers").mkdir()
+    (tmp_path / "current.md").write_text(current)
+    (tmp_path / "mixed.md").write_text(current + previous)
+    (tmp_path / "none.md").write_text("# Speed")
+    (tmp_path / "papers" / "old.md").write_text(previous)
+    assert find_outdated_pages(tmp_path) == ["mixed.md", "none.md", "papers/old.md"]
 
 
 def test_the_origin_admits_an_unknown_commit_and_uncommitted_code(tmp_path, monkeypatch):

@@ -42,6 +42,7 @@ from tools.benchmarks.catalogues import BUGS, CATALOGUES, CONTROLS, PARTS
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal, Line
 from tools.benchmarks.running import ROOT
+from tools.origin import REPORTS
 
 SEED_DISTANCE = 1_000_000
 """Difference between the first seeds of two searches for the same bug."""
@@ -145,7 +146,7 @@ def _shrink(job: Job) -> Line:
             "invariant": caught.invariant,
             "before": caught.original_count,
             "after": len(caught.faults),
-            "necessary": sum(caught.necessary),
+            "necessary": caught.necessary.count(True),
         },
     )
 
@@ -311,7 +312,7 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument("-j", "--jobs", type=int, default=1, help="number of worker processes")
     parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "detection.jsonl")
-    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    parser.add_argument("--out", type=Path, default=REPORTS)
     return parser.parse_args()
 
 

@@ -1,4 +1,4 @@
-"""Writes the report for a catalogue of planted bugs: results/detection-power-NAME.{md,csv,png}.
+"""Writes the report for a catalogue of planted bugs: detection-power-NAME.{md,csv,png}.
 
 The measurements come from `detection.py`, and the estimates from `survival.py`.
 """

@@ -41,9 +41,9 @@ from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import NotFound
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
-from tools.origin import written_by
+from tools.origin import REPORTS, written_by
 
-PAGE = ROOT / "results" / "hostfaults.md"
+PAGE = REPORTS / "hostfaults.md"
 SCENARIO = """
 simswarm: 1
 name: hostfault
@@ -389,6 +389,7 @@ def main() -> int:
         measure(args.runs, args.jobs, args.journal, work)
     done = read_journal(args.journal)
     outcomes = [done[number] for number in sorted(done) if number < args.runs]
+    args.out.parent.mkdir(parents=True, exist_ok=True)
     args.out.write_text(page(outcomes))
     print(f"\n{args.out}: {len(outcomes)} runs")
     wrong = problems(outcomes)

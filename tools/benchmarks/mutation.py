@@ -4,8 +4,8 @@ Run it with `python -m tools.benchmarks.mutation` or `make mutation`.
 
 `mutmut run` changes one place in `simswarm/swarm/raft/` at a time and runs only the tests of Raft
 until one fails. This program reads the results, and `survivors.toml` with the reason for each
-change that no test noticed. It writes `results/mutation-raft.{md,csv}`. It fails if a survivor has
-no reason, a reason has no survivor, or a mutant was not tested.
+change that no test noticed. It writes `build/reports/mutation-raft.{md,csv}`. It fails if a
+survivor has no reason, a reason has no survivor, or a mutant was not tested.
 
     --list    only show the survivors without a reason
 
@@ -26,12 +26,11 @@ from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
-from tools.origin import written_by
+from tools.origin import REPORTS, written_by
 
 ROOT = Path(__file__).resolve().parents[2]
 MUTANTS = ROOT / "mutants" / "simswarm" / "swarm" / "raft"
 REASONS = Path(__file__).with_name("survivors.toml")
-RESULTS = ROOT / "results"
 TARGET = 97.0
 KILLED, TIMED_OUT, SURVIVED, UNTRIED = "killed", "timed out", "survived", "not tried"
 CUT_OFF = "cut off"
@@ -224,7 +223,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if not mutants:
         print("there are no mutants: run `mutmut run` first", file=sys.stderr)
         return 2
-    results = RESULTS / "mutation-raft.csv"
+    results = REPORTS / "mutation-raft.csv"
     if results.exists():
         with results.open(newline="") as file:
             mutants = completed(mutants, list(csv.DictReader(file)))
@@ -232,7 +231,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     for line in wrong:
         print(line, file=sys.stderr)
     if not options.list:
-        write(mutants, why, f"mutmut {version('mutmut')}", RESULTS)
+        REPORTS.mkdir(parents=True, exist_ok=True)
+        write(mutants, why, f"mutmut {version('mutmut')}", REPORTS)
         print(f"{share(mutants):.1f} % of {len(mutants)} mutants noticed")
     return 1 if wrong or share(mutants) < TARGET else 0
 

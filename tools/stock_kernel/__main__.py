@@ -23,7 +23,7 @@ from typing import Any
 from simswarm.live.hosts.choice import find_machines
 from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
-from tools.origin import written_by
+from tools.origin import REPORTS, written_by
 from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
 
 SWARMS = {"simswarm": "simswarm's nodes", "docker": "Docker's swarm"}
@@ -36,7 +36,7 @@ _UNMEASURED = re.compile(r"(\d+) requests? of '\w+' went unmeasured: ")
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--out", type=Path, default=Path("results"), help="the output directory")
+    parser.add_argument("--out", type=Path, default=REPORTS, help="the output directory")
     out = parser.parse_args().out
     origin = written_by("python -m tools.stock_kernel")
     with Machine(find_machines(())[0]) as local:
@@ -104,7 +104,7 @@ def _page(info: Json, missing: list[str], results: list[Json], left: int, origin
     lines = [
         "# Hosts on a stock kernel",
         "",
-        "[One scenario](../tools/stock_kernel/scenario.yaml) ran on two hosts in an emulated "
+        "`tools/stock_kernel/scenario.yaml` ran on two hosts in an emulated "
         "machine, once with each kind of swarm.",
         "Emulation is slow, so this shows that things work, not how long they take.",
         "",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import csv
 import runpy
 import sys
-from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -178,35 +177,26 @@ def test_changes_are_classified_resumed_and_published(measure_small, tmp_path):
     *kept, last = journal.read_text().splitlines(keepends=True)
     journal.write_text("".join(kept) + last[:20])
     with pytest.raises(FailedPrecondition, match="is unfinished"):
-        page.write(read(folder), done, [], tmp_path)
+        page.write(read(folder), tmp_path)
     assert measure_small(folder) == done
     assert journal.read_text() == "".join([*kept, last])
     with pytest.raises(FailedPrecondition, match="another commit, sample or budget"):
         measure_small(folder, budget=4.0)
 
-    check_page(done, [by_edit["8"].key, by_edit["2"].key], by_edit["10"].key, tmp_path)
-
-
-def check_page(after, unseen, found, folder):
-    missed = trials.Trial(found, "not reached")
-    before = replace(after, trials=after.trials | {found: missed})
-    with pytest.raises(FailedPrecondition, match=f"{unseen[1]} is unseen, and has no kind"):
-        page.write(before, after, [page.Kind("Late", "No bound.", unseen[:1])], folder)
-    with pytest.raises(FailedPrecondition, match=f"{found} is not unseen"):
-        page.write(before, after, [page.Kind("Late", "No bound.", [*unseen, found])], folder)
-    page.write(before, after, [page.Kind("Late", "No bound.", unseen, harmless=True)], folder)
-    text = (folder / "detection-power.md").read_text(encoding="utf-8")
-    assert "| all changes | 5 of 13: **38%** (14%–68%) | 6 of 13: **46%** (19%–75%) |" in text
-    assert "Found only after: 1. Found only before: 0." in text
-    assert "- `run`: `1` → `2`\n" in text
-    rows = csv.DictReader((folder / "detection-power.csv").read_text().splitlines())
-    assert [row["key"] for row in rows if row["kind"] == "Late"] == unseen
+    page.write(done, tmp_path)
+    text = (tmp_path / "detection-power.md").read_text(encoding="utf-8")
+    assert "The hunts found 6 of 13: **46%** (19%–75%)." in text
+    assert f"- {by_edit['2'].key}, `run`: `1` → `2`\n" in text
+    rows = csv.DictReader((tmp_path / "detection-power.csv").read_text().splitlines())
+    assert {row["key"]: row["verdict"] for row in rows} == {
+        key: trial.verdict for key, trial in done.trials.items()
+    }
 
 
 def test_only_the_changes_that_were_found_are_hunted_again(tmp_path, monkeypatch):
     lost, found, *_ = changes = edits(SOURCE)
     table = tmp_path / "table.csv"
-    table.write_text(f"key,before,after\n{lost.key},found,unseen\n{found.key},unseen,found\n")
+    table.write_text(f"key,verdict\n{lost.key},unseen\n{found.key},found\n")
     monkeypatch.setattr(measurement, "PUBLISHED_TABLE", table)
     assert measurement.select_changes(changes, Plan("a", "a", "found", 152, 30)) == [found]
 

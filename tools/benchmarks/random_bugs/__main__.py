@@ -4,14 +4,14 @@
         hunt each change of the published sample; resumes after an interruption
     python -m tools.benchmarks.random_bugs hunt DIR --sample training --size 70 --budget 8
         the sample to study when you improve checks and generators
-    python -m tools.benchmarks.random_bugs hunt DIR --sample found
+    python -m tools.benchmarks.random_bugs hunt DIR --sample found --drawn-from COMMIT
         hunt the found changes of results/detection-power.csv again, such as after deleting a check
     python -m tools.benchmarks.random_bugs list DIR [--verdict unseen]
         the counts, and the changes with one verdict
     python -m tools.benchmarks.random_bugs show DIR KEY
         the place where an unseen change first alters a trace
-    python -m tools.benchmarks.random_bugs page BEFORE AFTER
-        write results/detection-power.{md,csv}; each unseen change needs a kind in unseen.toml
+    python -m tools.benchmarks.random_bugs page DIR
+        write results/detection-power.{md,csv}
 
 Only committed code is measured. The published sample predicts the detection of unknown bugs only
 as long as it has not been used to improve the hunt.
@@ -36,9 +36,6 @@ from tools.benchmarks.random_bugs.measurement import FOUND, Plan, measure, read
 from tools.benchmarks.random_bugs.trials import Verdict
 from tools.origin import ROOT
 
-DRAWN_FROM = "03196b6a"
-"""The commit from whose code the samples are drawn."""
-
 
 def main(arguments: Sequence[str]) -> int:
     """Run the command."""
@@ -48,7 +45,7 @@ def main(arguments: Sequence[str]) -> int:
             case "list":
                 print(listing(read(options.folder), options.verdict))
             case "page":
-                page.write(read(options.before), read(options.after), page.kinds(), options.out)
+                page.write(read(options.folder), options.out)
             case _ if options.exports is None:
                 return _repeat_in_export(_plan(options), arguments)
             case "show":
@@ -72,7 +69,7 @@ def main(arguments: Sequence[str]) -> int:
 def _plan(options: argparse.Namespace) -> Plan:
     if options.command == "show":
         return read(options.folder).plan
-    commits = _resolve(options.commit), _resolve(options.drawn_from)
+    commits = _resolve(options.commit), _resolve(options.drawn_from or options.commit)
     return Plan(*commits, options.sample, options.size, options.budget)
 
 
@@ -107,18 +104,16 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--exports", type=Path, help=argparse.SUPPRESS)
     commands = parser.add_subparsers(dest="command", required=True)
     hunt, listed, show, pages = map(commands.add_parser, ("hunt", "list", "show", "page"))
-    for command in (hunt, listed, show):
+    for command in (hunt, listed, show, pages):
         command.add_argument("folder", type=Path, help="the directory of the journal")
     hunt.add_argument("--commit", default="HEAD", help="the commit to measure")
-    hunt.add_argument("--drawn-from", default=DRAWN_FROM, help="the commit to draw the sample from")
+    hunt.add_argument("--drawn-from", help="the commit to draw the sample from (default: --commit)")
     hunt.add_argument("--sample", choices=(*SAMPLES, FOUND), default=SAMPLES[0])
     hunt.add_argument("--size", type=int, default=152, help="the number of changes")
     hunt.add_argument("--budget", type=float, default=30.0, help="CPU seconds for each change")
     hunt.add_argument("-j", "--jobs", type=int, default=1, help="number of worker processes")
     listed.add_argument("--verdict", choices=get_args(Verdict))
     show.add_argument("key", help="the key of a change, as printed by `list`")
-    pages.add_argument("before", type=Path, help="the directory of the earlier measurement")
-    pages.add_argument("after", type=Path, help="the directory of the later measurement")
     pages.add_argument("--out", type=Path, default=ROOT / "results")
     return parser
 

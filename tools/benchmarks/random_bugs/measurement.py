@@ -129,7 +129,7 @@ def select_changes(population: Sequence[Change], plan: Plan) -> list[Change]:
     if plan.sample != FOUND:
         return draw(population, plan.sample, plan.size)
     with PUBLISHED_TABLE.open(newline="", encoding="utf-8") as file:
-        keys = {row["key"] for row in csv.DictReader(file) if row["after"] == "found"}
+        keys = {row["key"] for row in csv.DictReader(file) if row["verdict"] == "found"}
     return [change for change in population if change.key in keys][: plan.size]
 
 

@@ -1,15 +1,11 @@
-"""Writes results/detection-power.{md,csv} from two measurements of one sample."""
+"""Writes results/detection-power.{md,csv} from a measurement."""
 
 from __future__ import annotations
 
 import csv
-import tomllib
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
-
-import msgspec
 
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs.changes import PACKAGES, Change
@@ -19,7 +15,6 @@ from tools.benchmarks.survival import share_interval
 from tools.origin import written_by
 
 NAME = "detection-power"
-KINDS = Path(__file__).with_name("unseen.toml")
 COMMAND = "python -m tools.benchmarks.random_bugs"
 CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
     ("**not reached**: no hunt executes the changed code", lambda t: t.verdict == "not reached"),
@@ -32,87 +27,41 @@ CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
 )
 
 
-@dataclass(frozen=True)
-class Kind:
-    """A manually assigned category of bugs that the hunt doesn't detect."""
-
-    name: str
-    why: str
-    changes: list[str]
-    harmless: bool = False
-    """True if the changed swarm is as correct as the original."""
-
-
-@dataclass(frozen=True)
-class Pair:
-    """A change, and its trials at both commits."""
-
-    change: Change
-    before: Trial
-    after: Trial
-
-
-def kinds(path: Path = KINDS) -> list[Kind]:
-    """Read the kinds of unseen changes."""
-    listed = tomllib.loads(path.read_text(encoding="utf-8")).get("kind", [])
-    return msgspec.convert(listed, list[Kind])
-
-
-def write(before: Measurement, after: Measurement, known: Sequence[Kind], folder: Path) -> None:
-    """Write the page and its table.
+def write(measurement: Measurement, folder: Path) -> None:
+    """Write the page, and a table of all changes, into a directory.
 
     Raises:
-        FailedPrecondition: a measurement is unfinished, the two can't be compared, or the kinds
-            aren't those of the unseen changes.
+        FailedPrecondition: the measurement is unfinished.
     """
-    if problems := _problems(before, after, known):
-        raise FailedPrecondition("\n".join(problems))
-    every = [
-        Pair(change, before.trials[change.key], after.trials[change.key])
-        for change in after.changes
-    ]
-    pairs = [pair for pair in every if "gone" not in (pair.before.verdict, pair.after.verdict)]
+    if len(measurement.trials) < len(measurement.changes):
+        commit = measurement.plan.commit[:8]
+        raise FailedPrecondition(f"the measurement of {commit} is unfinished: repeat `hunt`")
+    trials = {change: measurement.trials[change.key] for change in measurement.changes}
+    planted = {change: trial for change, trial in trials.items() if trial.verdict != "gone"}
     lines = [
-        *_head(before, after, pairs),
-        *_classes(pairs),
-        *_finders(pairs),
-        *_unseen(pairs, known),
-        *_method(before, after, len(every) - len(pairs)),
+        *_head(measurement, list(planted.values())),
+        *_classes(planted),
+        *_finders(planted.values()),
+        *_unseen(planted),
+        *_method(measurement, gone=len(trials) - len(planted)),
     ]
     (folder / f"{NAME}.md").write_text("\n".join(lines), encoding="utf-8")
-    _write_csv(every, known, folder / f"{NAME}.csv")
+    _write_csv(trials, folder / f"{NAME}.csv")
 
 
-def _problems(before: Measurement, after: Measurement, known: Sequence[Kind]) -> list[str]:
-    if (before.changes, before.plan.budget) != (after.changes, after.plan.budget):
-        return ["the measurements have different samples or budgets"]
-    for measurement in (before, after):
-        if len(measurement.trials) < len(measurement.changes):
-            return [
-                f"the measurement of {measurement.plan.commit[:8]} is unfinished: repeat `hunt`"
-            ]
-    unseen = Counter(key for key, trial in after.trials.items() if trial.verdict == "unseen")
-    listed = Counter(key for kind in known for key in kind.changes)
-    return [f"{key} is unseen, and has no kind in {KINDS.name}" for key in unseen - listed] + [
-        f"{key} is not unseen, or is listed twice in {KINDS.name}" for key in listed - unseen
-    ]
-
-
-def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> list[str]:
-    shares = _share([pair.before for pair in pairs]), _share([pair.after for pair in pairs])
+def _head(measurement: Measurement, trials: Sequence[Trial]) -> list[str]:
     return [
         "# Detection power",
         "",
-        f"How many randomly generated bugs does `simswarm hunt` find? {len(pairs)} random changes "
+        f"How many randomly generated bugs does `simswarm hunt` find? {len(trials)} random changes "
         "to manager, agent, node and gossip were planted one at a time, and each was hunted for "
-        f"{after.plan.budget:g} CPU seconds. {written_by(f'{COMMAND} page')}.",
+        f"{measurement.plan.budget:g} CPU seconds. {written_by(f'{COMMAND} page')}.",
         "",
-        f"- *Before* is {_described(before)}.",
-        f"- *After* is {_described(after)}.",
+        f"The hunts found {_share(trials)}. The interval is an exact 95 % confidence interval. "
+        "Every change that isn't found counts as missed, although some of those changes are "
+        "harmless.",
         "",
-        *_table(["found, of", "before", "after"], [["all changes", *shares]]),
-        "The intervals are exact 95 % confidence intervals. Every change that isn't found counts "
-        "as missed, although some of those changes are harmless.",
+        f"The measured code is {_described(measurement)}.",
         "",
     ]
 
@@ -133,87 +82,70 @@ def _share(trials: Sequence[Trial]) -> str:
     return f"{found} of {len(trials)}: **{found / len(trials):.0%}** ({low:.0%}–{high:.0%})"
 
 
-def _classes(pairs: Sequence[Pair]) -> list[str]:
-    def counts(holds: Callable[[Trial], bool], own: Sequence[Pair]) -> str:
-        return f"{sum(holds(p.before) for p in own)} → {sum(holds(p.after) for p in own)}"
-
-    groups = {"all": pairs} | {
-        package: [pair for pair in pairs if pair.change.package == package] for package in PACKAGES
-    }
-    head = ["before → after", *(f"{name} ({len(own)})" for name, own in groups.items())]
-    rows = [[title, *(counts(holds, own) for own in groups.values())] for title, holds in CLASSES]
-    gained = sum(pair.after.verdict == "found" != pair.before.verdict for pair in pairs)
-    lost = sum(pair.before.verdict == "found" != pair.after.verdict for pair in pairs)
-    return [
-        "## The four classes",
-        "",
-        *_table(head, rows),
-        f"Found only after: {gained}. Found only before: {lost}.",
-        "",
+def _classes(trials: dict[Change, Trial]) -> list[str]:
+    groups = {"all": list(trials.values())}
+    for package in PACKAGES:
+        groups[package] = [trial for change, trial in trials.items() if change.package == package]
+    head = ["class", *(f"{name} ({len(group)})" for name, group in groups.items())]
+    rows = [
+        [title, *(str(sum(map(belongs, group))) for group in groups.values())]
+        for title, belongs in CLASSES
     ]
+    return ["## The four classes", "", *_table(head, rows)]
 
 
-def _finders(pairs: Sequence[Pair]) -> list[str]:
-    def names(trials: Iterable[Trial]) -> Counter[str]:
-        return Counter(
-            trial.check if trial.finder == "check" else f"*{trial.finder}*"
-            for trial in trials
-            if trial.verdict == "found"
-        )
-
-    before, after = names(pair.before for pair in pairs), names(pair.after for pair in pairs)
-    order = sorted(before | after, key=lambda name: (-after[name], -before[name], name))
-    rows = [[name, str(before[name]), str(after[name])] for name in order]
-    return ["## What found them", "", *_table(["first failure", "before", "after"], rows)]
+def _finders(trials: Iterable[Trial]) -> list[str]:
+    counts = Counter(
+        trial.check if trial.finder == "check" else f"*{trial.finder}*"
+        for trial in trials
+        if trial.verdict == "found"
+    )
+    order = sorted(counts, key=lambda name: (-counts[name], name))
+    rows = [[name, str(counts[name])] for name in order]
+    return ["## What found them", "", *_table(["first failure", "changes"], rows)]
 
 
-def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
+def _unseen(trials: dict[Change, Trial]) -> list[str]:
     lines = [
         "## The unseen changes",
         "",
-        "These are unseen at the later commit. We classified them by hand; the shares above don't "
-        "depend on this classification. *Harmless* means that the changed swarm is as correct as "
-        "the original.",
+        "Each of these changes alters a run without failing a check, so it is either harmless or "
+        f"a bug that the checks miss. `{COMMAND} show DIR KEY` prints the first difference.",
         "",
     ]
-    for kind in sorted(known, key=lambda kind: -len(kind.changes)):
-        own = [pair for pair in pairs if pair.change.key in kind.changes]
-        remark = ", harmless" if kind.harmless else ""
-        lines += [f"### {kind.name} ({len(own)}{remark})", "", kind.why, ""]
-        for pair in own:
-            change = pair.change
+    for change, trial in trials.items():
+        if trial.verdict == "unseen":
             edit = f"`{change.before}` → `{change.after}`"
-            edit = "returns at once" if change.operator == "return early" else edit
-            lines.append(f"- `{change.function}`: {edit}")
-        lines.append("")
-    return lines
+            if change.operator == "return early":
+                edit = "returns at once"
+            lines.append(f"- {change.key}, `{change.function}`: {edit}")
+    return [*lines, ""]
 
 
-def _method(before: Measurement, after: Measurement, gone: int) -> list[str]:
-    plan = after.plan
-    operators = Counter(change.operator for change in after.changes).most_common()
+def _method(measurement: Measurement, gone: int) -> list[str]:
+    plan = measurement.plan
+    operators = Counter(change.operator for change in measurement.changes).most_common()
+    excluded = f"Excluded because their code no longer exists: {gone}. " if gone else ""
     return [
         "## Method",
         "",
-        f"The sample `{plan.sample}` has {plan.size} of the {after.population:,} changes that the "
-        f"tool can make at commit `{plan.drawn_from[:8]}`: "
-        f"{', '.join(f'{name} ({count})' for name, count in operators)}. "
-        f"Excluded because their code no longer exists: {gone}. The tool skips strings, "
-        "assertions, code outside functions, and code that only writes the trace. "
-        "The checks were improved with another sample, which shares no statement with this one.",
+        f"The sample `{plan.sample}` has {plan.size} of the {measurement.population:,} changes "
+        f"that the tool can make at commit `{plan.drawn_from[:8]}`: "
+        f"{', '.join(f'{name} ({count})' for name, count in operators)}. {excluded}"
+        "The tool skips strings, assertions, code outside functions, and code that only writes "
+        "the trace. The checks were improved with samples of earlier commits, which can share a "
+        "few changes with this sample.",
         "",
         "Seeds start at 1. A change gets the hunts that the correct code completes within the "
         f"budget, or fewer if they take {SLOWEST:g} times the budget with the change. A hunt hangs "
         f"if it takes {HANG:g} CPU seconds; it may use {MEMORY // 2**30} GiB.",
         "",
         "```sh",
-        f"{COMMAND} hunt .simswarm/before --commit {before.plan.commit[:8]}",
-        f"{COMMAND} hunt .simswarm/after --commit {plan.commit[:8]}",
-        f"{COMMAND} page .simswarm/before .simswarm/after",
+        f"{COMMAND} hunt DIR --commit {plan.commit[:8]} -j 2",
+        f"{COMMAND} page DIR",
         "```",
         "",
-        f"[{NAME}.csv]({NAME}.csv) has every change. The [index](README.md#finding-bugs) links the "
-        "pages on bugs that we wrote ourselves, together with their checks.",
+        f"[{NAME}.csv]({NAME}.csv) has every change.",
         "",
     ]
 
@@ -223,34 +155,25 @@ def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
     return [*(f"| {' | '.join(cells)} |" for cells in (head, rule, *rows)), ""]
 
 
-def _write_csv(pairs: Sequence[Pair], known: Sequence[Kind], path: Path) -> None:
-    kind_of = {key: kind.name for kind in known for key in kind.changes}
+def _write_csv(trials: dict[Change, Trial], path: Path) -> None:
     rows = [
         {
-            "key": pair.change.key,
-            "file": pair.change.file,
-            "function": pair.change.function,
-            "statement": pair.change.statement,
-            "operator": pair.change.operator,
-            "original": pair.change.before,
-            "changed": pair.change.after,
-            **_cells("before", pair.before),
-            **_cells("after", pair.after),
-            "kind": kind_of.get(pair.change.key, ""),
+            "key": change.key,
+            "file": change.file,
+            "function": change.function,
+            "statement": change.statement,
+            "operator": change.operator,
+            "original": change.before,
+            "changed": change.after,
+            "verdict": trial.verdict,
+            "finder": trial.finder,
+            "check": trial.check,
+            "hunts": str(trial.hunts),
+            "cpu_seconds": f"{trial.seconds:.1f}",
         }
-        for pair in pairs
+        for change, trial in trials.items()
     ]
     with path.open("w", newline="", encoding="utf-8") as file:
         table = csv.DictWriter(file, list(rows[0]), lineterminator="\n")
         table.writeheader()
         table.writerows(rows)
-
-
-def _cells(commit: str, trial: Trial) -> dict[str, str]:
-    return {
-        commit: trial.verdict,
-        f"{commit}_finder": trial.finder,
-        f"{commit}_check": trial.check,
-        f"{commit}_hunts": str(trial.hunts),
-        f"{commit}_cpu_seconds": f"{trial.seconds:.1f}",
-    }

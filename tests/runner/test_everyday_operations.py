@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 import simswarm
-from tools.everyday import SCENARIOS
-from tools.validation import scenario_file
+
+DIRECTORY = Path(__file__).parents[2] / "scenarios" / "fidelity"
+SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_the_expectations_of_the_real_runs_hold(name):
-    assert simswarm.run(scenario_file(f"fidelity/{name}")).verdict == "pass"
+    assert simswarm.run(DIRECTORY / f"{name}.yaml").verdict == "pass"
