@@ -206,7 +206,11 @@ def audit(
         arguments, on = (arguments, on) if arguments else ([StackArgument((on,))], None)
     variables = build_variable_overrides(env, env_file)
     options = InputOptions(
-        on=on, nodes=node_count, variables=variables, allow_outside_files=allow_outside_files
+        on=on,
+        nodes=node_count,
+        task_hosts=nodes,
+        variables=variables,
+        allow_outside_files=allow_outside_files,
     )
     older = [_parse_stack_argument(text) for text in against] if against else None
     audit_input, old, files = read_versions(arguments, older, options, warn)

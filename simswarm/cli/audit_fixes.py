@@ -107,6 +107,11 @@ def write_override_files(
     if with_fixes and not is_inline:
         print_detail("to audit again with the fixes, add your options to:")
         print_detail(f"  {_format_audit_command(files, scenario)}", wrap=False)
+        if changes.pins and audit_input.is_cluster_known:
+            print_detail("if a file describes the cluster, first add to cluster.nodes.NODE.labels:")
+            for pin in changes.pins:
+                where = f"on the node of {', '.join(pin.services)}"
+                print_detail(f'  {pin.label}: "true"    # {where}', wrap=False)
 
 
 def _join_paths(files: Sequence[OverrideFile]) -> str:

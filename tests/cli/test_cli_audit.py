@@ -131,13 +131,14 @@ def test_a_closed_pipe_changes_neither_the_exit_code_nor_the_files():
     assert (process.returncode, Path("fixes.yml").exists()) == (1, True)
 
 
-def test_a_service_that_cannot_run_on_assumed_nodes_is_not_passed(capsys):
+def test_a_constraint_that_no_node_can_satisfy_is_a_finding(capsys):
     placement = "    deploy: {placement: {constraints: [node.role == nobody]}}\n    volumes"
     Path("stack.yml").write_text(DB.replace("    volumes", placement))
     code, said = answer(capsys, "audit", "stack.yml", "-j", "1")
-    assert (code, said["findings"]) == (3, [])
-    assert "stack.yml:5: no node can ever satisfy 'node.role == nobody'" in said["unchecked"][0]
-    assert said["verdict"] == "undecided"
+    assert (code, said["verdict"]) == (1, "fail")
+    (finding,) = said["findings"]
+    assert finding["check"] == "never-starts"
+    assert "no node can ever satisfy 'node.role == nobody'" in str(finding)
 
 
 @pytest.mark.parametrize("target", ["stack.yml", "on.yaml", "mine.yml"])

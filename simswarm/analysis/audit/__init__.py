@@ -10,7 +10,8 @@ Each part imports only from those below it:
     auditor.py       runs the steps of an audit; start reading here
     output/          text, HTML, CI results, the override file
     summary.py       groups the findings by cause
-    report.py        the result, its verdict and its JSON; assumptions.py lists what it rests on
+    assumptions.py   lists what the verdict rests on
+    report.py        the result, its verdict and its JSON
     comparison.py    which findings are new since an older version (`--against`)
     fixes/           proposes changes, and tests them
     rounds.py        runs the experiments on one version of a stack

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
+from simswarm.analysis.audit.report import RoutineAssumption
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.swarm.base.words import plural
+
+_MAX_NAMES = 3
+"""The number of names in the summary of an assumption."""
 
 
 def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
@@ -57,47 +61,63 @@ def _is_external_object(assumption: Assumption) -> bool:
     return assumption.key.startswith("cluster.existing.")
 
 
-def list_routine_assumptions(setup: Setup) -> Iterator[str]:
+def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
     """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
     audit_input, profiles = setup.audit_input, setup.profiles.values()
-    yield from map(str, filter(_is_external_object, audit_input.assumptions))
+    for setting in filter(_is_external_object, audit_input.assumptions):
+        yield RoutineAssumption("external objects exist", str(setting))
     if unreached := [profile.name for profile in profiles if profile.route is None]:
-        names = ", ".join(unreached)
-        yield f"assumed to receive no requests: {names} (applications.SERVICE.calls)"
+        yield RoutineAssumption(
+            f"no requests to {_abbreviate(unreached)}",
+            f"assumed to receive no requests: {', '.join(unreached)} (applications.SERVICE.calls)",
+        )
     if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
-        yield (
+        yield RoutineAssumption(
+            "the proxy uses virtual IPs",
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
-            "as Traefik does by default, loses more requests: audit its stack file too"
+            "as Traefik does by default, loses more requests: audit its stack file too",
         )
     if idealized := [
         profile.name for profile in profiles if profile.route and profile.route.is_idealized
     ]:
-        yield (
+        yield RoutineAssumption(
+            f"the proxy reaches {_abbreviate(idealized)}",
             f"during releases the proxy reaches {', '.join(idealized)}, although its labels or "
-            "networks don't ensure that: see `simswarm check`"
+            "networks don't ensure that: see `simswarm check`",
         )
-    yield from list_memory_assumptions(audit_input)
+    for text in list_memory_assumptions(audit_input):
+        yield RoutineAssumption("enough memory", text)
     for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
         if not any(name in audit_input.scenario.applications for name in members):
-            yield f"{', '.join(members)}: a majority must run (applications.SERVICE.state)"
+            yield RoutineAssumption(
+                f"a quorum of {_abbreviate(members)}",
+                f"{', '.join(members)}: a majority must run (applications.SERVICE.state)",
+            )
     if folders := dict.fromkeys(
         format_directory(path)
         for profile in profiles
         for path in profile.storage.uncertain_directories
     ):
-        yield (
+        yield RoutineAssumption(
+            f"no local data in {_abbreviate(list(folders))}",
             f"directories that are shared or hold no data: {', '.join(folders)} "
-            "(applications.SERVICE.state)"
+            "(applications.SERVICE.state)",
         )
     if bare := [
         profile.name
         for profile in profiles
         if _may_lose_state(profile) and not _is_disposable_store(profile)
     ]:
-        yield (
+        yield RoutineAssumption(
+            f"no state in {_abbreviate(bare)}",
             f"services without a volume, which may start empty: {', '.join(bare)} "
-            "(applications.SERVICE.state)"
+            "(applications.SERVICE.state)",
         )
+
+
+def _abbreviate(names: Sequence[str]) -> str:
+    listed, others = ", ".join(names[:_MAX_NAMES]), len(names) - _MAX_NAMES
+    return f"{listed} and {others} more" if others > 0 else listed
 
 
 def _is_disposable_store(profile: Profile) -> bool:

@@ -14,8 +14,10 @@ from dataclasses import dataclass, field, replace
 
 from simswarm.analysis.audit.assumptions import list_input_assumptions, list_routine_assumptions
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
+from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
+from simswarm.analysis.audit.checks.readers import describe_doubtful_readers
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
 from simswarm.analysis.audit.experiments.jobs import Progress
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -148,13 +150,23 @@ class _AuditState:
         """Return the report of the results so far."""
         audit_input, selected, results = self.audit_input, self.selected, self.results
         excluded = find_excluded_services(audit_input)
+        entries = tuple(self.list_entries())
+        losing_data = [
+            entry.finding.service
+            for entry in entries
+            if entry.finding.check == "data-left-behind" and entry.is_new
+        ]
+        doubts = (
+            *describe_doubtful_pins(results.setup, losing_data),
+            *describe_doubtful_readers(results.setup),
+        )
         return Report(
             name=audit_input.name,
             profiles=selected.profiles,
-            entries=tuple(self.list_entries()),
+            entries=entries,
             input_assumptions=tuple(list_input_assumptions(selected, excluded)),
             routine_assumptions=tuple(list_routine_assumptions(selected)),
-            unchecked=results.describe_unchecked(),
+            unchecked=(*results.describe_unchecked(), *doubts),
             unchecked_places={
                 line: audit_input.locate_key(name) for name, line in results.skipped.items()
             },

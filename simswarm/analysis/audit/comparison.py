@@ -20,7 +20,11 @@ from simswarm.analysis.audit.checks.deploy import (
     is_unallocated,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
-from simswarm.analysis.audit.checks.upgrades import describe_version_changes, find_version_change
+from simswarm.analysis.audit.checks.upgrades import (
+    describe_unsupported_changes,
+    describe_version_changes,
+    find_version_change,
+)
 from simswarm.analysis.audit.experiments.kinds import Deploy, describe_experiment
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -28,6 +32,7 @@ from simswarm.analysis.audit.experiments.transition import Change, Transition, p
 from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
 from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule
 from simswarm.analysis.audit.inputs.own_names import (
     name_own_objects,
@@ -143,7 +148,7 @@ def compare_versions(
     if deploy is not None:
         transition, observation = deploy
         context = Context(transition.new, {Deploy(): observation}, Deploy())
-        for found in check_deploy(transition, observation):
+        for found in check_deploy(transition, observation, new.checked_services):
             service, weakness = found.service, found.weakness
             key = weakness.check, service
             if key in known and weakness.keys == UPDATE_KEY:
@@ -162,6 +167,7 @@ def compare_versions(
             advice.setdefault(key, found.advice + (_RENEW_ACCEPTANCE if inherited[key] else ""))
         caveats += (*transition.assumptions, *describe_moved_mounts(transition))
         caveats += describe_version_changes(transition)
+        unchecked += describe_unsupported_changes(transition)
         unchecked += _describe_unclear_results(transition, observation)
     return Comparison(
         findings,
@@ -246,6 +252,9 @@ def _list_unchecked_deploys(
     """Yield the services whose data is at risk, but whose deploy is not among the `simulated`."""
     # A service that never ran on the real cluster has written no data.
     never_ran = {service for check, service in old.findings if check == "never-starts"}
+    # A mistake in a constraint may be recent, and the data older.
+    specs = old.audit_input.scenario.services
+    never_ran -= {spec.name for spec in specs if find_constraint_mistake(spec)}
     versions = name_own_objects(*name_volumes_of_renamed_stacks(old.audit_input, new.audit_input))
     changes = pair_services(build_profiles(versions.old), build_profiles(versions.new))
     for name, change in changes.items():

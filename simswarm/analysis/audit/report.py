@@ -36,6 +36,15 @@ class Cell(NamedTuple):
     has_lost_data: bool
 
 
+class RoutineAssumption(NamedTuple):
+    """An assumption that nearly every audit makes."""
+
+    summary: str
+    """A few words for the default report."""
+    text: str
+    """The complete assumption, with the setting that overrides it."""
+
+
 @dataclass(frozen=True)
 class Entry:
     """A finding in a report, with its fix or advice."""
@@ -88,7 +97,7 @@ class Report:
     """The findings with their fixes, worst first."""
     input_assumptions: tuple[str, ...]
     """The assumptions about this stack and its cluster."""
-    routine_assumptions: tuple[str, ...]
+    routine_assumptions: tuple[RoutineAssumption, ...]
     """The assumptions of nearly every audit: external objects exist, programs behave as usual."""
     unchecked: tuple[str, ...]
     """The services and experiments without a result, each with the reason."""
@@ -108,7 +117,8 @@ class Report:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """All assumptions of the audit."""
-        return (*self.caveats, *self.input_assumptions, *self.routine_assumptions)
+        routine = (assumption.text for assumption in self.routine_assumptions)
+        return (*self.caveats, *self.input_assumptions, *routine)
 
     @property
     def findings(self) -> list[Finding]:
@@ -200,8 +210,10 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
         ):
             worst = table[name].get(column, Cell(0, False))
             has_lost_data = worst.has_lost_data or effect.has_lost_data
-            # Without a volume, every replacement of the only task starts empty.
-            has_lost_data |= setup.profiles[name].storage.is_volume_missing and effect.down > 0
+            # In these cases, every replacement of the only task starts empty.
+            storage = setup.profiles[name].storage
+            if storage.is_volume_missing or storage.lacks_hostname:
+                has_lost_data |= effect.down > 0
             if isinstance(experiment, Release):
                 # Any release may move a task, even if the scheduler didn't in this one.
                 relocated = observations.get(Release(name, "relocated"))

@@ -31,9 +31,9 @@ from simswarm.analysis.audit.experiments.scenarios import build_job
 from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.transition import Transition
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY
+from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.results import StackResults
-from simswarm.analysis.audit.services.constraint_mistakes import find_constraint_mistake
 
 _LOSES_REQUESTS = "deploy-loses-requests"
 _MAX_TASKS_TO_VARY = 10

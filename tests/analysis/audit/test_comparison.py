@@ -62,6 +62,25 @@ def test_a_risk_that_the_old_stack_had_too_is_not_new(tmp_path, old, new):
 
 
 @pytest.mark.slow
+def test_a_misspelled_constraint_fails_only_if_it_is_new(tmp_path):
+    web = {"image": "web:1"}
+    misspelled = web | {"deploy": {"placement": {"constraints": ["node.label.web == true"]}}}
+    report = compare(tmp_path, {"web": web}, {"web": misspelled})
+    assert "never-starts" in list_new_checks(report)
+    assert report.decide_verdict() == "fail"
+    assert compare(tmp_path, {"web": misspelled}, {"web": misspelled}).decide_verdict() == "pass"
+
+
+@pytest.mark.slow
+def test_a_downgrade_of_mysql_does_not_pass(tmp_path):
+    mysql = PINNED | {"volumes": ["rows:/var/lib/mysql"]}
+    old, new = ({"db": mysql | {"image": image}} for image in ("mysql:8.4", "mysql:8.0"))
+    report = compare(tmp_path, old, new)
+    assert report.decide_verdict() == "undecided"
+    assert "from mysql:8.4 to mysql:8.0" in report.unchecked[0]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new"),
     [(APP, APP | {"volumes": ["rows:/uploads", "other:/avatars"]}), (PINNED, DB)],

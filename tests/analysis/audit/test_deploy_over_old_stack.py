@@ -11,7 +11,10 @@ import simswarm
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.checks.deploy import check_deploy, describe_moved_mounts
 from simswarm.analysis.audit.checks.findings import Finding, build_finding
-from simswarm.analysis.audit.checks.upgrades import describe_version_changes
+from simswarm.analysis.audit.checks.upgrades import (
+    describe_unsupported_changes,
+    describe_version_changes,
+)
 from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.transition import plan_transition
@@ -32,6 +35,7 @@ TWO_NODES = {"managers": 1, "workers": 1, "node": {"memory": "4g"}}
 class Outcome(NamedTuple):
     findings: list[Finding]
     assumptions: list[str]
+    unchecked: list[str]
 
 
 def service(image="postgres:16", volumes=(ROWS,), on=ON_W1, deploy=(), **keys):
@@ -75,10 +79,13 @@ def deploy(folder: Path, old: dict, new: dict, cluster=None, nodes=None) -> Outc
     context = Context(transition.new, {Deploy(): observation}, Deploy())
     findings = [
         build_finding(context, name, weakness, transition.build_scenario(images))
-        for name, weakness, _, images in check_deploy(transition, observation)
+        for name, weakness, _, images in check_deploy(
+            transition, observation, transition.new.profiles
+        )
     ]
     assumptions = [*describe_moved_mounts(transition), *describe_version_changes(transition)]
-    return Outcome(findings, [*transition.assumptions, *assumptions])
+    unchecked = list(describe_unsupported_changes(transition))
+    return Outcome(findings, [*transition.assumptions, *assumptions], unchecked)
 
 
 def assert_reproduced(outcome: Outcome, check: str, cause: str) -> None:
@@ -188,7 +195,7 @@ HARMLESS = {
 
 @pytest.mark.parametrize("case", HARMLESS)
 def test_a_change_that_keeps_the_data_is_not_reported(tmp_path, case):
-    assert deploy(tmp_path, *HARMLESS[case]) == ([], [])
+    assert deploy(tmp_path, *HARMLESS[case]) == ([], [], [])
 
 
 ASSUMED = {
@@ -204,15 +211,10 @@ ASSUMED = {
         with_db("mysql:9", ["rows:/var/lib/mysql"]),
         "db can use its data after the version change from 8 to 9",
     ),
-    "earlier series of MySQL": (
-        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
-        with_db("mysql:8.0", ["rows:/var/lib/mysql"]),
-        "from mysql:8.4 to mysql:8.0",
-    ),
-    "MariaDB instead of MySQL": (
-        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
-        with_db("mariadb:11.4", ["rows:/var/lib/mysql"]),
-        "from mysql:8.4 to mariadb:11.4",
+    "earlier patch release of MySQL": (
+        with_db("mysql:8.4.3", ["rows:/var/lib/mysql"]),
+        with_db("mysql:8.4.2", ["rows:/var/lib/mysql"]),
+        "from mysql:8.4.3 to mysql:8.4.2",
     ),
     "major version with a digest": (
         stack(),
@@ -242,9 +244,38 @@ ASSUMED = {
 @pytest.mark.parametrize("case", ASSUMED)
 def test_a_change_that_is_probably_safe_is_named_as_an_assumption(tmp_path, case):
     old, new, expected = ASSUMED[case]
-    findings, (assumption,) = deploy(tmp_path, old, new)
+    findings, (assumption,), unchecked = deploy(tmp_path, old, new)
     assert not findings
+    assert not unchecked
     assert expected in assumption
+
+
+@pytest.mark.parametrize(
+    "images",
+    [
+        ("mysql:8.4", "mysql:8.0"),
+        ("mysql:8.0.33", "mysql:8.0.32"),
+        ("mysql:8.4", f"mysql:5.7@sha256:{'a' * 64}"),
+        ("mysql:8.4", "mariadb:11.4"),
+        ("mariadb", "mysql"),
+    ],
+)
+def test_a_downgrade_or_another_program_on_the_same_files_is_not_checked(tmp_path, images):
+    outcome = deploy(tmp_path, *(with_db(image, ["rows:/var/lib/mysql"]) for image in images))
+    (line,) = outcome.unchecked
+    assert f"from {images[0]} to {images[1]}" in line
+    assert not outcome.assumptions
+
+
+@pytest.mark.slow
+def test_elasticsearch_from_its_own_registry_refuses_a_lower_minor_version(tmp_path):
+    image, mounts = (
+        "docker.elastic.co/elasticsearch/elasticsearch",
+        ["rows:/usr/share/elasticsearch/data"],
+    )
+    newer, older = (with_db(f"{image}:{tag}", mounts) for tag in ("8.15.0", "8.11.0"))
+    assert_reproduced(deploy(tmp_path, newer, older), "major-upgrade", "version 8.11.0 can't use")
+    assert deploy(tmp_path, older, newer) == ([], [], [])
 
 
 def test_two_labels_select_the_same_node_if_there_is_only_one(tmp_path):
@@ -255,14 +286,14 @@ def test_two_labels_select_the_same_node_if_there_is_only_one(tmp_path):
 def test_a_known_cluster_decides_whether_two_pins_select_the_same_node(tmp_path):
     new = with_db(on=["node.labels.db == true"])
     same, other = ({"nodes": {node: {"labels": {"db": "true"}}}} for node in ("w1", "m1"))
-    assert deploy(tmp_path, stack(), new, TWO_NODES | same) == ([], [])
+    assert deploy(tmp_path, stack(), new, TWO_NODES | same) == ([], [], [])
     assert_reproduced(deploy(tmp_path, stack(), new, TWO_NODES | other), "data-left-behind", "")
 
 
 def test_a_new_pin_must_match_the_declared_node_of_the_volume(tmp_path):
     old, new = (with_db(on=on) | {"volumes": {"rows": {"external": True}}} for on in ((), ON_W1))
     there, elsewhere = ({"existing": {"volumes": {"rows": [node]}}} for node in ("w1", "m1"))
-    assert deploy(tmp_path, old, new, TWO_NODES | there) == ([], [])
+    assert deploy(tmp_path, old, new, TWO_NODES | there) == ([], [], [])
     assert_reproduced(deploy(tmp_path, old, new, TWO_NODES | elsewhere), "data-left-behind", "")
 
 

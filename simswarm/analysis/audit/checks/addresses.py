@@ -20,6 +20,8 @@ def check_moving_address(context: Context, profile: Profile, effect: Effect) -> 
     )
     if not is_comparable or baseline is None or not (profile.is_replicated and profile.tasks == 1):
         return None
+    if context.observation.seed != baseline.seed:
+        return None
     name, before = profile.name, baseline.services[profile.name].nodes
     if not effect.nodes or effect.nodes == before or has_assumed_nodes(context.setup, profile):
         return None

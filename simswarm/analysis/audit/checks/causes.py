@@ -63,7 +63,8 @@ def _identify_data_causes(profile: Profile) -> Iterator[Cause]:
     for directory in storage.data.directories:
         # The program's own directory is the same data, wherever a version puts it.
         subject = "the data directory" if directory.is_exact else directory.path
-        scope = directory.location.scope
+        is_renamed = storage.lacks_hostname and directory.is_exact
+        scope = "container" if is_renamed else directory.location.scope
         if scope == "container":
             yield Cause("data-in-container", subject)
         if scope == "container" or (scope == "node" and may_move):

@@ -16,6 +16,7 @@ from simswarm.analysis.audit.experiments.kinds import (
 from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.weakness import INDEFINITE, UPDATE_KEY, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
@@ -33,11 +34,14 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
     is_deploy = context.experiment == Release(name, "good")
     if storage.is_volume_missing and is_deploy and effect.update == "completed":
         yield _report_missing_volume(profile)
+    elif storage.lacks_hostname and is_deploy and effect.update == "completed":
+        yield _report_missing_hostname(profile)
+    is_always_lost = storage.is_volume_missing or storage.lacks_hostname
     # If every eligible node has a copy, a task that moves finds data, but also another writer.
     has_copy_everywhere = profile.is_replicated and 1 < profile.tasks == len(profile.nodes)
     if has_copy_everywhere and storage.local and name in effect.rivals:
         yield _report_doubled_up_replicas(context, profile)
-    elif effect.has_lost_data and storage.local and not storage.is_volume_missing:
+    elif effect.has_lost_data and storage.local and not is_always_lost:
         yield _report_data_loss(context, profile)
     if isinstance(context.experiment, Partition) and name in effect.rivals:
         yield _report_isolated_writer(context, profile)
@@ -63,8 +67,7 @@ def _report_missing_volume(profile: Profile) -> Weakness:
         used, mounted = data.unmounted[0].path, data.mounted[0].path
         message = f"{name} stores its data in {used}, but its volume is at {mounted}"
         cause = "the data is on no volume of the service, so each new task starts empty"
-    unchanged = f"services['{name}'].update_state != 'completed'"
-    expectation = {"name": f"{name} keeps its container", "always": unchanged}
+    expectation = _expect_same_container(name)
     assumptions: tuple[str, ...] = ()
     if data.image.needs_volume:
         assumptions = (
@@ -74,6 +77,22 @@ def _report_missing_volume(profile: Profile) -> Weakness:
     return Weakness(
         "data-left-behind", message, cause, ("volumes",), INDEFINITE, assumptions, expectation
     )
+
+
+def _report_missing_hostname(profile: Profile) -> Weakness:
+    return Weakness(
+        "data-left-behind",
+        f"{profile.name} has no fixed hostname, so each new task starts empty",
+        "it names its data directory after the host name, which changes with every container",
+        ("volumes",),
+        assumptions=("no script or configuration file sets the server's node name",),
+        expectation=_expect_same_container(profile.name),
+    )
+
+
+def _expect_same_container(name: str) -> Json:
+    unchanged = f"services['{name}'].update_state != 'completed'"
+    return {"name": f"{name} keeps its container", "always": unchanged}
 
 
 def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:

@@ -7,7 +7,7 @@ database that may move, is found by the other experiments in both versions.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
@@ -42,8 +42,13 @@ class DeployWeakness(NamedTuple):
     """The behavior of the new images that the finding's scenario needs to show the weakness."""
 
 
-def check_deploy(transition: Transition, observation: Observation) -> Iterator[DeployWeakness]:
-    """Yield the weaknesses that the deploy has revealed."""
+def check_deploy(
+    transition: Transition, observation: Observation, fitting: Collection[str]
+) -> Iterator[DeployWeakness]:
+    """Yield the weaknesses that the deploy has revealed.
+
+    `fitting` are the services whose new version runs all its tasks if no old task is in the way.
+    """
     if is_refusal_certain(transition, observation.refusal):
         yield _report_refusal(transition, observation.refusal)
     for name, effect in observation.services.items():
@@ -52,7 +57,7 @@ def check_deploy(transition: Transition, observation: Observation) -> Iterator[D
             continue
         if effect.pending:
             if is_placement_certain(transition, change.after):
-                yield _report_stuck_update(change, effect)
+                yield _report_stuck_update(change, effect, fits=name in fitting)
         elif is_unallocated(effect):
             yield _report_unallocated_task(name)
         elif not observation.refusal:
@@ -119,12 +124,12 @@ def _list_names(profile: Profile, kind: str) -> list[str]:
     return [profile.name]
 
 
-def _report_stuck_update(change: Change, effect: Effect) -> DeployWeakness:
+def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> DeployWeakness:
     name = change.after.name
     keys: tuple[str, ...]
     if not change.after.nodes:
         keys, advice = CONSTRAINTS_KEY, "label a node before the deploy, or correct the constraint"
-    elif change.after.starts_first:
+    elif change.after.starts_first and fits:
         keys, advice = UPDATE_KEY, "use order: stop-first, or leave capacity for one more task"
     else:
         keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from simswarm.analysis.audit.checks.manager_access import list_manager_probes
 from simswarm.analysis.audit.checks.reachability import list_reachability_probes
+from simswarm.analysis.audit.checks.readers import list_reader_probes
 from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -17,4 +18,5 @@ def list_probes(setup: Setup) -> list[Probe]:
         *list_reachability_probes(setup, services),
         *list_manager_probes(setup, services),
         *list_shutdown_probes(setup),
+        *list_reader_probes(setup),
     ]

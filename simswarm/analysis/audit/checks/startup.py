@@ -5,9 +5,11 @@ from __future__ import annotations
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness, format_seconds
-from simswarm.analysis.audit.services.constraint_mistakes import find_constraint_mistake
+from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.model.constraints import satisfies
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 
 NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
@@ -21,7 +23,7 @@ def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
     return Weakness(
         "never-starts",
         f"{profile.name} cannot run on any node{'' if mistake else ' of this cluster'}",
-        mistake.explanation if mistake else NO_ELIGIBLE_NODE,
+        mistake.explanation if mistake else _name_unmet_constraints(context, profile),
         CONSTRAINTS_KEY,
         expectation={"at_end": f"services['{profile.name}'].running > 0"},
     )
@@ -43,7 +45,20 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
     message = f"{name} can't run all its tasks on this cluster"
     if profile.nodes:
         return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
-    return Weakness("never-starts", message, effect.pending, CONSTRAINTS_KEY)
+    return Weakness(
+        "never-starts", message, _name_unmet_constraints(context, profile), CONSTRAINTS_KEY
+    )
+
+
+def _name_unmet_constraints(context: Context, profile: Profile) -> str:
+    """Explain why a service has no eligible node, with each constraint that no node satisfies."""
+    nodes = build_scheduler_nodes(context.setup.audit_input.scenario.cluster)
+    unmet = [
+        f"'{constraint}'"
+        for constraint in profile.spec.task.placement.constraints
+        if not any(satisfies((constraint,), node) for node in nodes)
+    ]
+    return f"no node of the cluster satisfies {' or '.join(unmet)}" if unmet else NO_ELIGIBLE_NODE
 
 
 def check_slow_release(

@@ -14,7 +14,9 @@ from simswarm.worlds.sim.machine.known_images import parse_major_version
 
 _LAST_TWO_PART_VERSION = 9
 """Until PostgreSQL 9.6, the first two numbers of a version were the major version."""
-_MINOR_VERSION = re.compile(r":v?\d+\.(\d+)")
+_VERSION = re.compile(r":v?(\d{1,4}(?:\.\d{1,4}){0,2})[^/]*$")
+_MYSQL_WITHOUT_DOWNGRADES = range(34)
+"""The patch releases of MySQL 8.0 that don't support the data of a later one."""
 
 
 class VersionChange(NamedTuple):
@@ -27,6 +29,8 @@ class VersionChange(NamedTuple):
     new: str
     is_refused: bool
     """True if the new server is certain to refuse the data."""
+    is_unsupported: bool = False
+    """True if the new server is likely to refuse or damage the data."""
 
 
 def find_version_change(change: Change) -> VersionChange | None:
@@ -43,17 +47,20 @@ def find_version_change(change: Change) -> VersionChange | None:
     refuses_any_change = all(image.refuses_other_versions for image in facts)
     is_database = has_public_tags or all(profile.storage.is_database for profile in profiles)
     is_same_database = is_database and repository(images[0]) == repository(images[1])
+    # Docker ignores the tag of an image with a digest.
+    are_versions_certain = has_public_tags and not any("@" in image for image in images)
     if has_public_tags and not refuses_any_change:
-        # MySQL 8.0 refuses the data of 8.4, and MariaDB may refuse that of MySQL.
-        is_other_program = facts[0].names != facts[1].names
-        if is_other_program or (old == new and _lowers_minor_version(*images)):
-            return VersionChange(images[0], images[1], is_refused=False)
+        if facts[0].names != facts[1].names:  # such as MariaDB after MySQL
+            return VersionChange(images[0], images[1], is_refused=False, is_unsupported=True)
+        if (old == new or not are_versions_certain) and (downgrade := _find_downgrade(change)):
+            if downgrade.is_unsupported and are_versions_certain and facts[1].refuses_downgrades:
+                old, new = (".".join(map(str, _parse_version(image))) for image in images)
+                return VersionChange(old, new, is_refused=True)
+            return downgrade
     if old == new or not (refuses_any_change or is_same_database):
         return None
     if old is None or new is None:
         return VersionChange(old or images[0], new or images[1], is_refused=False)
-    # Docker ignores the tag of an image with a digest.
-    are_versions_certain = has_public_tags and not any("@" in image for image in images)
     is_incompatible = refuses_any_change or float(new) < float(old)
     return VersionChange(old, new, is_refused=are_versions_certain and is_incompatible)
 
@@ -61,10 +68,22 @@ def find_version_change(change: Change) -> VersionChange | None:
 def describe_version_changes(transition: Transition) -> Iterator[str]:
     """Yield an assumption for each new major version that may or may not accept the old data."""
     for name, change in transition.changes.items():
-        if (versions := find_version_change(change)) and not versions.is_refused:
+        versions = find_version_change(change)
+        if versions and not (versions.is_refused or versions.is_unsupported):
             yield (
                 f"assumed: {name} can use its data after the version change from {versions.old} "
                 f"to {versions.new}; check its upgrade notes"
+            )
+
+
+def describe_unsupported_changes(transition: Transition) -> Iterator[str]:
+    """Yield a "not checked" line for each new server that is unlikely to accept the old data."""
+    for name, change in transition.changes.items():
+        if (versions := find_version_change(change)) and versions.is_unsupported:
+            yield (
+                f"whether {name} can use its data after the change from {versions.old} to "
+                f"{versions.new}: a database rarely supports the files of a later version or of "
+                "another program; dump the data, and restore it into a new volume"
             )
 
 
@@ -79,9 +98,21 @@ def build_refusing_image(transition: Transition, change: Change) -> Json:
     return {key: {"listen": "never", "exit": {"after": "1s", "code": 1}}}
 
 
-def _lowers_minor_version(old_image: str, new_image: str) -> bool:
-    old, new = _MINOR_VERSION.search(old_image), _MINOR_VERSION.search(new_image)
-    return old is not None and new is not None and int(new[1]) < int(old[1])
+def _find_downgrade(change: Change) -> VersionChange | None:
+    """Return the change if it lowers the version. Only patch releases are usually compatible."""
+    images = [profile.spec.task.container.image for profile in (change.before, change.after)]
+    old, new = map(_parse_version, images)
+    length = min(len(old), len(new))  # The tag `8` may stand for any 8.x.
+    if new[:length] >= old[:length]:
+        return None
+    is_mysql_8_0 = "mysqld" in change.after.storage.data.image.server and new[:2] == (8, 0)
+    is_unsupported = new[:2] != old[:2] or (is_mysql_8_0 and new[2] in _MYSQL_WITHOUT_DOWNGRADES)
+    return VersionChange(images[0], images[1], is_refused=False, is_unsupported=is_unsupported)
+
+
+def _parse_version(image: str) -> tuple[int, ...]:
+    version = _VERSION.search(image.partition("@")[0])
+    return tuple(map(int, version[1].split("."))) if version else ()
 
 
 def _find_major_version(profile: Profile) -> str | None:

@@ -12,6 +12,7 @@ from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.specs import Availability
 
 
 @dataclass(frozen=True)
@@ -41,7 +42,20 @@ class ExpectedIsolation:
     service: str
 
 
-Fault: TypeAlias = ExpectedRunningImage | ExpectedNodeFailure | ExpectedIsolation
+@dataclass(frozen=True)
+class ExpectedDrains:
+    """The expected effect of maintenance: each service has a task on a node when it is drained.
+
+    A task can move before that: when the leader reboots, a worker may lose its session for so long
+    that it is declared down.
+    """
+
+    services: tuple[str, ...]
+    nodes: tuple[str, ...]
+    """The nodes to maintain. A service that stays on another, paused node is exempt."""
+
+
+Fault: TypeAlias = ExpectedRunningImage | ExpectedNodeFailure | ExpectedIsolation | ExpectedDrains
 
 
 def find_pending_reason(view: ClusterView, service: str) -> str:
@@ -64,6 +78,9 @@ class Evidence:
         self._elsewhere: set[str] = set()
         self._without_capacity: set[str] = set()
         self._is_on_node = False
+        self._placement: set[tuple[str, str]] = set()
+        """The node and service of each container at the previous sample."""
+        self._drained: set[str] = set()
 
     def collect(self, now: Instant, *, has_fired: bool) -> None:
         """Sample the state of the containers. Call this once per simulated second."""
@@ -87,6 +104,17 @@ class Evidence:
                 self._without_capacity.update(
                     name for name in colocated if find_pending_reason(self._view, name)
                 )
+            case ExpectedDrains():
+                # A drain can stop a container between two samples.
+                if has_fired:
+                    self._drained.update(
+                        service for node, service in self._placement if self._is_drained(node)
+                    )
+                self._placement = {(container.node, container.service) for container in containers}
+
+    def _is_drained(self, node: str) -> bool:
+        facts = self._view.committed.find_node(node)
+        return facts is not None and facts.node.spec.availability is Availability.DRAIN
 
     def find_missing_effect(self) -> str | None:
         """Return the reason why the fault did not take effect, or None if it did."""
@@ -101,6 +129,10 @@ class Evidence:
                     return "the new image behaved like a good one"
             case ExpectedIsolation(node, service) if not self._is_on_node:
                 return f"{service} could not be moved to {node} before the partition"
+            case ExpectedDrains(services, nodes):
+                exposed = {service for node, service in self._placement if node in nodes}
+                if spared := [name for name in services if name in exposed - self._drained]:
+                    return f"no node was drained while it ran a task of {', '.join(spared)}"
             case ExpectedNodeFailure(nodes, colocated):
                 if running := [node for node in nodes if not self._view.truth.is_unavailable(node)]:
                     return f"{', '.join(running)} kept running"

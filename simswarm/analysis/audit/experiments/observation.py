@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from simswarm.analysis.audit.experiments.evidence import (
     Evidence,
+    ExpectedDrains,
     ExpectedRunningImage,
     Fault,
     find_pending_reason,
@@ -53,7 +54,9 @@ _PER_PATCHED_NODE: Duration = 5 * MINUTE
 _ABANDON_AFTER: Duration = 5 * MINUTE
 """The time after which an experiment abandons a wait that is known to exceed its time limit."""
 _ATTEMPTS = 3
-"""The number of seeds to try. For rare seeds, a new swarm's gossip tables never converge."""
+"""The number of seeds to try. For rare seeds, a new swarm's gossip tables never converge, or a task
+moves before maintenance drains its node.
+"""
 
 
 @dataclass(frozen=True)
@@ -135,13 +138,14 @@ def observe(job: Job) -> Observation:
         ScenarioError: the swarm refuses the stack.
     """
     scenario = load_locked(job.scenario)
-    for attempt in range(_ATTEMPTS if scenario.traffic else 1):
+    for attempt in range(_ATTEMPTS):
         runner = ScenarioRunner(
             scenario, seed=scenario.seed + attempt, digest=False, checks_invariants=False
         )
         observer = _Observer(job, runner)
         observer.run()
-        if not runner.begin_failure or not observer.is_conclusive:
+        has_stale_gossip = scenario.traffic and runner.begin_failure and observer.is_conclusive
+        if not (has_stale_gossip or observer.has_missed_drain):
             break
     return observer.build_observation()
 
@@ -165,6 +169,7 @@ class _Observer:
         self._oom_kills_at_start = 0
         self._first_oom_kill_at: Instant | None = None
         self.is_conclusive = True
+        self.has_missed_drain = False
 
     def run(self) -> None:
         runner = self._runner
@@ -178,11 +183,18 @@ class _Observer:
         self._oom_kills_at_start = len(self._view.truth.oom_kills)
         try:
             self._run_until_stable()
-            gap = self._find_failed_event() or self._evidence.find_missing_effect()
+            gap = self._find_failed_event() or self._find_missing_effect()
         except WorkLimitExceeded as limit:
             gap = str(limit)
         if gap is not None:
             self._incomplete_reason, self.is_conclusive = self._incomplete_reason or gap, False
+
+    def _find_missing_effect(self) -> str | None:
+        if self._runner.simulation.actions.patches.failures:
+            return None  # The maintenance has stopped, which is reported by itself.
+        gap = self._evidence.find_missing_effect()
+        self.has_missed_drain = gap is not None and isinstance(self._job.fault, ExpectedDrains)
+        return gap
 
     def _find_failed_event(self) -> str | None:
         """Describe the first scenario event that did not take effect, if there is one.

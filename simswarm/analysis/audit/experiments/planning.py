@@ -78,7 +78,7 @@ def list_crashes_after_patch(setup: Setup, patch_observation: Observation) -> It
         needed = profile.tasks // 2 + 1 if profile.quorum == (name,) else profile.tasks
         for node in dict.fromkeys(after):
             if profile.tasks > 1 and after.count(node) >= needed > before.count(node):
-                yield Crash((node,), is_after_patch=True)
+                yield Crash((node,), is_after_patch=True, seed=patch_observation.seed)
 
 
 def list_patch_retries(setup: Setup, blocked_observation: Observation) -> Iterator[Patch]:

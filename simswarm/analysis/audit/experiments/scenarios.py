@@ -11,6 +11,7 @@ from typing import assert_never
 
 from simswarm.analysis.audit.experiments.events import build_events, format_release_image_name
 from simswarm.analysis.audit.experiments.evidence import (
+    ExpectedDrains,
     ExpectedIsolation,
     ExpectedNodeFailure,
     ExpectedRunningImage,
@@ -78,6 +79,11 @@ def _describe_fault(setup: Setup, experiment: Experiment) -> Fault | None:
             )
         case Crash(nodes, colocated=colocated):
             return ExpectedNodeFailure(nodes, colocated)
+        case Patch(restarted):
+            observed = tuple(name for name in setup.profiles if name not in restarted)
+            return ExpectedDrains(observed, tuple(setup.nodes))
+        case MemoryTest(Patch()):
+            return None  # It ends at the first OOM kills, before all nodes are drained.
         case MemoryTest(fault):
             return _describe_fault(setup, fault)
         case Partition(service, node):

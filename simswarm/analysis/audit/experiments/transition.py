@@ -158,7 +158,7 @@ def plan_transition(
         if change.may_move_from_data
     ]
     old, new = share_cluster(old, new, moving)
-    old = _place_on_declared_volumes(old, [before for before, _ in moving])
+    old = _place_on_known_nodes(old, [before for before, _ in moving])
     new_profiles = build_profiles(new)
     pinned = [
         change
@@ -237,13 +237,15 @@ def _has_same_repository(change: Change) -> bool:
     return is_compatible or repository(old.image) == repository(new.image)
 
 
-def _place_on_declared_volumes(old: AuditInput, profiles: Collection[Profile]) -> AuditInput:
-    """Start old services on the node of their volume, if `cluster.existing` names that node."""
+def _place_on_known_nodes(old: AuditInput, profiles: Collection[Profile]) -> AuditInput:
+    """Start old services on the node of their real task, or of their `cluster.existing` volume."""
     cluster, overrides = old.scenario.cluster, {}
     hostnames = {node.name: node.hostname for node in build_scheduler_nodes(cluster)}
     for profile in profiles:
         volumes = cluster.existing.volumes
         nodes = {node for data in profile.storage.local for node in volumes.get(data.name, ())}
+        if real := old.find_real_node(profile.spec):
+            nodes = {real.name}
         if len(nodes) == 1 and nodes <= set(profile.nodes):
             constraints = [f"node.hostname == {hostnames[nodes.pop()]}"]
             overrides[profile.name] = {"deploy": {"placement": {"constraints": constraints}}}

@@ -50,6 +50,11 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
         return Proposal(f"back up the data, then restore it into a volume at {path} {where}")
     if profile.storage.is_volume_missing or profile.storage.unnamed:
         return Proposal(f"back up the data, then restore it into a named volume {where}")
+    if profile.storage.lacks_hostname:
+        return Proposal(
+            "set hostname to the name that its container has now (docker exec CONTAINER hostname), "
+            f"and keep the volume {where}; under any other name it starts empty once more"
+        )
     if profile.tasks == 1 and profile.may_run_once:
         return Proposal(f"{IF_SERVER}: pin it to the node that has its data (docker service ps)")
     if profile.tasks == 1 and profile.quorum:
@@ -118,6 +123,7 @@ def _can_pin_together(group: Sequence[Profile], services_losing_data: Sequence[s
         member.name in services_losing_data
         and member.tasks == 1
         and not (member.may_run_once or member.storage.unnamed or member.storage.is_volume_missing)
+        and not member.storage.lacks_hostname
         and set(member.storage.local) == set(group[0].storage.local)
         for member in group
     )

@@ -51,6 +51,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         finding.service
         for finding in findings
         if finding.check == "data-left-behind" and finding.service
+        if not isinstance(finding.experiment, Probe)  # A reader belongs on the writer's node.
     ]
     pins = {name: pin for pin in plan_node_pins(setup, losing) for name in pin.services}
     result = {}

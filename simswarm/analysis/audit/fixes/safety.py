@@ -26,7 +26,8 @@ def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
     storage = profile.storage
     if not profile.may_hold_state:
         return True
-    if storage.is_volume_missing or storage.unnamed or storage.seems_shared:
+    is_always_lost = storage.is_volume_missing or storage.unnamed or storage.lacks_hostname
+    if is_always_lost or storage.seems_shared:
         return False
     if not storage.has_data_mount:
         return not (storage.is_store or profile.quorum)

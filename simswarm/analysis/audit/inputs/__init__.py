@@ -1,14 +1,15 @@
 """Reads the stacks of an audit and the cluster that they run on.
 
-audit_input.py        the resulting value, which needs no file
-reading.py            builds it from paths.py and options.py
-stack_selection.py    turns arguments into stacks, with stack_directory.py and stack_names.py
-stack_sharing.py      what several stacks get from each other
-declarations.py       what a stack file declares for the audit
-missing_input.py      the variables and files that a stack lacks
-assumed_cluster.py    the nodes that the user has not described
-inspected_images.py   the settings of images on the local engine
-origin.py             the file that defines each service
-own_names.py          which volumes and networks get the prefix of their stack
-override_header.py    recognizes the override files of earlier audits
+audit_input.py           the resulting value, which needs no file
+reading.py               builds it from paths.py and options.py
+stack_selection.py       turns arguments into stacks, with stack_directory.py and stack_names.py
+stack_sharing.py         what several stacks get from each other
+declarations.py          what a stack file declares for the audit
+missing_input.py         the variables and files that a stack lacks
+assumed_cluster.py       the nodes that the user has not described
+constraint_mistakes.py   the constraints that no node can satisfy
+inspected_images.py      the settings of images on the local engine
+origin.py                the file that defines each service
+own_names.py             which volumes and networks get the prefix of their stack
+override_header.py       recognizes the override files of earlier audits
 """

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
+from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDeclarations
 from simswarm.analysis.audit.inputs.missing_input import MissingInput
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
@@ -29,6 +30,7 @@ from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.services import Services
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.model.constraints import Subject, parse
+from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import Resources, ServiceSpec
 
 NODE_STATES = ("drain", "pause_node", "crash")
@@ -65,6 +67,8 @@ class AuditInput:
     """With `--against`, the lines that say which stacks are compared, and which are not."""
     renamed_stacks: Mapping[str, NameChange] = field(default_factory=dict)
     """With `--against`, the stacks that the user has renamed, by their keys in `stacks`."""
+    task_hosts: Mapping[str, str] = field(default_factory=dict)
+    """With `--from-swarm`, the host that runs each single-task service, by its name here."""
 
     @property
     def name(self) -> str:
@@ -78,10 +82,19 @@ class AuditInput:
 
     def has_known_nodes(self, spec: ServiceSpec) -> bool:
         """Return True if no assumption decides which nodes satisfy a service's constraints."""
+        if find_constraint_mistake(spec):
+            return True
         if self.cluster_knowledge is not ClusterKnowledge.NODE_COUNT:
             return self.is_cluster_known
         constraints = parse(spec.task.placement.constraints)
         return all(constraint.subject is Subject.ROLE for constraint in constraints)
+
+    def find_real_node(self, spec: ServiceSpec) -> Node | None:
+        """Return the node that runs a service's only task in the real swarm, if that is known."""
+        if any("node.ip" in text.lower() for text in spec.task.placement.constraints):
+            return None  # An assumed label stands for the address, and may be on any node.
+        host, nodes = self.task_hosts.get(spec.name), build_scheduler_nodes(self.scenario.cluster)
+        return next((node for node in nodes if node.hostname == host), None)
 
     def has_known_capacity(self, spec: ServiceSpec) -> bool:
         """Return True if no assumption decides how many tasks of a service fit on the nodes."""

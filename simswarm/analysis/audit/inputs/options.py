@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -16,6 +17,8 @@ class InputOptions:
     """A scenario whose cluster, images, applications and traffic to use for the stack files."""
     nodes: int | None = None
     """The number of nodes, for a cluster that is not described otherwise."""
+    task_hosts: Mapping[str, str] = field(default_factory=dict)
+    """The host that runs each single-task service of the real swarm, by the service's name."""
     variables: Settings = field(default_factory=dict)
     """The settings of `env`."""
     allow_outside_files: bool = False

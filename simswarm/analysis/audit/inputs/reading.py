@@ -195,6 +195,7 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
     if environment.copy_of is not None:
         node_states += _build_node_events_from_copy(environment.copy_of)
         data |= _strip_task_placements(environment.copy_of, own)
+        data = _label_nodes_with_ids(environment.copy_of, data)
     absent = {*others, *environment.applications} - own
     data = remove_service_references(data, absent, Services(scenario))
     return AuditInput(
@@ -256,6 +257,14 @@ def _build_node_events_from_copy(copy: Copy) -> Iterator[Json]:
         verbs = {"drain": ["drain"], "pause": ["pause_node"]}.get(node.availability, [])
         for verb in (*verbs, *(["crash"] if node.down else [])):
             yield {"at": "0s", verb: {"target": name}}
+
+
+def _label_nodes_with_ids(copy: Copy, data: Json) -> Json:
+    """Label the copied nodes, so that a rewritten constraint on `node.id` selects the right one."""
+    for name, node in copy.nodes.items():
+        if node.id is not None:
+            data, _ = set_value_at_path(data, f'cluster.nodes.{name}.labels["node.id"]', node.id)
+    return data
 
 
 def _strip_task_placements(copy: Copy, services: Collection[str]) -> Json:

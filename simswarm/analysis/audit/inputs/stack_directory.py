@@ -18,7 +18,7 @@ from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import protecting_inputs, real_path
 from simswarm.scenario.text.confinement import build_file_allowlist
-from simswarm.scenario.text.files import read_text
+from simswarm.scenario.text.files import SERVICES_WITHOUT_COLON, read_text
 from simswarm.swarm.base.errors import ScenarioError
 
 _SERVICES_KEY = re.compile(r"""(^|[{,]\s*)["']?services["']?\s*:""", re.MULTILINE)
@@ -99,6 +99,8 @@ def _is_stack_file(path: Path, warn: Callable[[str], None]) -> bool:
     if is_override_file(path):
         return False
     data, (text, _) = parse_stack_file(path), read_text(path)
+    if not data and SERVICES_WITHOUT_COLON.search(text):
+        return True
     if data is None:  # Loading it reports the error. Templates and the like don't match.
         return _SERVICES_KEY.search(text) is not None or _resembles_stack(path, text)
     if "simswarm" in data:

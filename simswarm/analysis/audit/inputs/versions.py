@@ -55,6 +55,7 @@ def read_versions(
     files, old = list_files(stacks), None
     current = _add_given_name(read_audit_input(stacks, options), arguments)
     current = replace(current, skipped_files=_list_skipped_files(arguments, files))
+    current = _add_task_hosts(current, options, current.origins[0].given_name)
     if against is not None:
         given_names = [argument.name for argument in arguments if argument.name]
         with _attribute_errors_to_old_version():
@@ -70,6 +71,8 @@ def read_versions(
         if older.matched:
             with _attribute_errors_to_old_version():
                 old = _add_given_name(read_audit_input(older.matched, options, stacks), against)
+            name = old.origins[0].given_name or current.origins[0].given_name
+            old = _add_task_hosts(old, options, name)
     return Versions(current, old, files)
 
 
@@ -80,6 +83,17 @@ def _add_given_name(audit_input: AuditInput, arguments: Sequence[StackArgument])
     if others or origin.name or len(names) != 1:
         return audit_input
     return replace(audit_input, origins=[replace(origin, given_name=names.pop())])
+
+
+def _add_task_hosts(audit_input: AuditInput, options: InputOptions, given_name: str) -> AuditInput:
+    """Record where the tasks run. If a single stack has a given name, only its services count."""
+    prefix = f"{given_name}_" if given_name else ""
+    hosts = {
+        name.removeprefix(prefix): host
+        for name, host in options.task_hosts.items()
+        if name.startswith(prefix)
+    }
+    return replace(audit_input, task_hosts=hosts)
 
 
 @contextmanager

@@ -182,10 +182,13 @@ class TextReport:
             yield from self._wrap("not checked  ", reason)
 
     def _list_main_assumptions(self) -> Iterator[str]:
-        """Yield the assumptions about the input, and the number of the others."""
+        """Yield the assumptions about the input. Name the others for a pass, or else count them."""
         yield from self.report.input_assumptions
-        if others := len(self.report.routine_assumptions):
-            yield f"-v lists {plural(others, 'further assumption')}"
+        others = self.report.routine_assumptions
+        if others and self.summary.verdict == "pass":
+            yield f"{_join_unique(other.summary for other in others)} (details: -v)"
+        elif others:
+            yield f"-v lists {plural(len(others), 'further assumption')}"
 
     def _list_routes(self) -> Iterator[str]:
         """Yield each request route, omitting routes that are a prefix of another."""

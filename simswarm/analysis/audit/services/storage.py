@@ -21,6 +21,8 @@ from simswarm.worlds.sim.machine.known_images import KnownImage
 
 _APPEND_ONLY = re.compile(r"""--appendonly\s+["']?yes""")
 """The flag with which Redis is told to keep every write, and so is more than a cache."""
+_TASK_IDENTITY = re.compile(r"\.Task\.(ID|Name)\b")
+"""The template fields that differ between the successive tasks of a slot."""
 
 
 class Data(NamedTuple):
@@ -59,6 +61,8 @@ class Storage(NamedTuple):
     """True if the service has a writable volume or host directory that may hold data, whether
     node-local or shared.
     """
+    lacks_hostname: bool = False
+    """True if the data directory is named after a host name that changes with every task."""
 
     @property
     def is_exclusive(self) -> bool:
@@ -122,7 +126,22 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
         uncertain_directories=uncertain_directories,
         seems_shared=any(location.is_assumed_shared for location in mounted),
         has_data_mount=bool(mounted),
+        lacks_hostname=bool(mounted) and _lacks_hostname(service, data),
     )
+
+
+def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
+    """Return True if each task of a server names its data directory after another host name."""
+    task, variable = service.spec.task, data.image.node_name_variable
+    if variable is None or not data.runs_server:
+        return False
+    name = task.container.hostname
+    for setting in task.container.env:
+        if setting.startswith(f"{variable}=") and "@" in setting:
+            name = setting
+    if not name:  # Docker uses the container's ID, or on the host network the node's name.
+        return not any(network.target == "host" for network in task.networks)
+    return _TASK_IDENTITY.search(name) is not None
 
 
 def _holds_data(data: ServiceData, mount: Mount) -> bool:

@@ -109,7 +109,7 @@ def test_check_warns_about_a_stack_file_with_an_unreachable_name(tmp_path):
     "services",
     [
         {"proxy": traefik(), "web": web("front")},
-        {"proxy": traefik("--providers.swarm.network=front"), "web": web("front", "back")},
+        {"proxy": traefik("--providers.swarm.network=a_front"), "web": web("front", "back")},
         {"proxy": traefik(), "web": web("back", labels={"traefik.enable": "false"})},
         {"proxy": traefik(command=[]), "web": web("front", "back")},
         {"proxy": traefik(), "inner": traefik(networks=["back"], ports=[]), "web": web("back")},
@@ -118,6 +118,12 @@ def test_check_warns_about_a_stack_file_with_an_unreachable_name(tmp_path):
 )
 def test_a_route_that_may_work_is_no_finding(tmp_path, services):
     assert list_probes(set_up(tmp_path, services)) == []
+
+
+def test_a_network_name_without_the_stacks_prefix_is_a_finding(tmp_path):
+    services = {"proxy": traefik("--providers.swarm.network=front"), "web": web("front", "back")}
+    (probe,) = list_probes(set_up(tmp_path, services))
+    assert probe.weakness.check == "unreachable"
 
 
 CADDY = traefik(image="lucaslorentz/caddy-docker-proxy:2.9", command=[])

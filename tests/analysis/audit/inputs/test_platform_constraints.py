@@ -2,7 +2,7 @@
 
 import pytest
 
-from simswarm.analysis.audit.services.constraint_mistakes import find_constraint_mistake
+from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.services.profiles import build_profiles
 from tests.analysis.audit.audited import subject_of
 

@@ -181,6 +181,17 @@ def test_a_misspelled_services_key_in_a_directory_is_an_error(text):
 
 
 @pytest.mark.parametrize(
+    ("first_line", "error"),
+    [("version: '3'", "3:5: .* expected ':'"), ("# forum", "2:1: .* begin with 'services:'")],
+)
+def test_a_missing_colon_after_services_is_reported_with_its_location(first_line, error):
+    write("all/wiki.yml")
+    write("all/forum.yml", f"{first_line}\nservices\n  db:\n    image: db\n")
+    with pytest.raises(ScenarioError, match=f"(?s)forum.yml:{error}"):
+        read_audit_input(select("all"), InputOptions())
+
+
+@pytest.mark.parametrize(
     "text",
     [
         "receivers: {}\nservice: {pipelines: {traces: {}}}\n",

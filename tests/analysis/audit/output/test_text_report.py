@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
 from simswarm.analysis.audit.output.text_report import TextReport
-from simswarm.analysis.audit.report import Threshold
+from simswarm.analysis.audit.report import RoutineAssumption, Threshold
 from simswarm.analysis.audit.summary import summarize
 from tests.analysis.audit.audited import audited
 
@@ -61,11 +61,19 @@ def test_brief_downtimes_share_a_line_unless_they_fail_the_audit(report):
 
 def test_the_default_report_says_that_it_omits_assumptions(report):
     def format_short(*omitted):
-        changed = replace(report, routine_assumptions=omitted)
+        routine = tuple(RoutineAssumption(text, text) for text in omitted)
+        changed = replace(report, routine_assumptions=routine)
         return "\n".join(TextReport(changed, summarize(changed), None).format_short())
 
     assert "-v lists 2 further assumptions" in format_short("one", "two")
     assert "further assumption" not in format_short()
+
+
+def test_a_pass_names_the_routine_assumptions(report):
+    passed = only(report, "db")
+    text = "\n".join(TextReport(passed, summarize(passed), None).format_short())
+    assert "no requests to mail, db" in text
+    assert "no state in queue" in text
 
 
 def test_the_verbose_report_has_every_finding_and_assumption(report):

@@ -170,4 +170,4 @@ def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
     audit_input = subject_of(tmp_path, {"app": app})
     assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
-    assert any(line.startswith("the proxy of app uses the virtual IP") for line in assumed)
+    assert any(text.startswith("the proxy of app uses the virtual IP") for _, text in assumed)
