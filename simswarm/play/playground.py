@@ -14,6 +14,7 @@ from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
 from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.model import Event, Scenario
 from simswarm.serve.daemons import ApiState, Engines
+from simswarm.serve.host_ports import record_bound_ports
 from simswarm.serve.session import MANUAL, TURN_SECONDS, Session, load_served_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
@@ -43,6 +44,8 @@ class FinishedCommand(NamedTuple):
     """The end of the command's output and errors."""
     started: Instant
     """The session time at which the command line started."""
+    finished: Instant
+    """The session time at which the command line ended."""
 
 
 class ReplayProgress(NamedTuple):
@@ -127,6 +130,7 @@ class Playground:
         await self._replay(self.session, self._start_time)
         recorded = self.session.runner.scenario.x_digest
         self.differs_from_recording = recorded not in (None, self.session.world.digest)
+        self._release_ports()
         self._start_clock()
         return self
 
@@ -158,7 +162,8 @@ class Playground:
     ) -> None:
         """Append a finished command line to the history."""
         number = self.history[-1].number + 1 if self.history else 1
-        self.history.append(FinishedCommand(number, node, line, status, output, started))
+        finished = self.session.now
+        self.history.append(FinishedCommand(number, node, line, status, output, started, finished))
 
     async def rewind(self, to: Instant) -> None:
         """Continue from an earlier session time, and discard all later events. Files are kept."""
@@ -187,9 +192,15 @@ class Playground:
             self.engines, engines = engines, self.engines
             self.generation += 1
             self.replaced_at = end
+            self._release_ports()
         finally:
             engines.session.close()
             self._start_clock()
+
+    def _release_ports(self) -> None:
+        """Release the ports of `docker run`: a replay restores them, but not their containers."""
+        for node in self.engines.state.daemons:
+            record_bound_ports(self.engines, node)
 
     async def _replay(self, session: Session, end: Instant) -> None:
         """Run a new session up to `end`, yielding regularly so that progress can be displayed."""

@@ -13,7 +13,13 @@ from anyio.from_thread import BlockingPortal, start_blocking_portal
 from simswarm.files.userfiles import write_file
 from simswarm.play.command_lines import is_blank, split_commands
 from simswarm.play.completion import complete
-from simswarm.play.lessons import Lesson, LessonProgress, format_progress, start_lesson
+from simswarm.play.lessons import (
+    Lesson,
+    LessonProgress,
+    format_progress,
+    format_unfinished_step,
+    start_lesson,
+)
 from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
 from simswarm.play.program import NOT_FOUND, CommandError
 from simswarm.play.prompt import Prompt
@@ -109,6 +115,11 @@ class Terminal:
             if text := format_progress(self._lesson, since=done):
                 self.notify(text)
 
+    def report_unfinished_lesson(self) -> None:
+        """Name the step at which the lesson has stopped, unless the lesson is complete."""
+        if self._lesson is not None and (text := format_unfinished_step(self._lesson)):
+            self.notify(text)
+
     def _report_violations(self) -> None:
         for violation in list_violations(self._playground.session):
             if violation not in self._violations:
@@ -122,6 +133,7 @@ async def run_script(terminal: Terminal, lines: Iterable[str]) -> None:
         first_line = command.partition("\n")[0]
         terminal.write(f"{terminal.prompt.node}$ {first_line}\n", is_error=False)
         await terminal.run_command(command)
+    terminal.report_unfinished_lesson()
 
 
 def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ import pytest
 from simswarm.play.lessons import Lesson, format_progress, start_lesson
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.shell import HOME
+from simswarm.play.terminal import Terminal, run_script
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE, SECOND
 from tests.play.student import Student, take_lesson
@@ -152,3 +154,34 @@ def test_the_terminal_text_shows_each_step_once_and_escapes_control_characters()
         )
 
     run_lesson(build_lesson({"ran": "echo 1"}, {"ran": "echo 2"}, title="Title\x1b[2J"), act)
+
+
+@pytest.mark.parametrize(("target", "done"), [("10s", 0), ("30s", 1)])
+def test_a_rewind_into_a_command_line_undoes_its_step(target: str, done: int) -> None:
+    lines = ("sleep 30; echo a", "sleep 5", f"sim rewind --to {target}")
+    assert count_done_steps(build_lesson({"ran": "echo a"}), *lines) == [1, 1, done]
+
+
+def test_a_rewind_undoes_a_step_whose_condition_was_met_after_its_command() -> None:
+    lesson = build_lesson({"ran": "echo", "cluster": "time >= 20"})
+    assert count_done_steps(lesson, "echo", "sleep 30", "sim rewind --to 10s") == [0, 1, 0]
+
+
+@pytest.mark.parametrize(
+    ("script", "ending"),
+    [
+        ("echo 1\n", "The lesson is incomplete: step 2 of 2 was not completed: Text 2."),
+        ("echo 1\necho 2\n", "The lesson is complete. Because."),
+    ],
+)
+def test_a_script_ends_by_naming_the_step_that_is_not_done(script: str, ending: str) -> None:
+    notices = io.StringIO()
+
+    async def run() -> None:
+        async with Playground(load_start_scenario()) as playground:
+            terminal = Terminal(playground, io.StringIO(), notices, is_interactive=False)
+            await terminal.begin(build_lesson({"ran": "echo 1"}, {"ran": "echo 2"}))
+            await run_script(terminal, io.StringIO(script))
+
+    asyncio.run(run())
+    assert notices.getvalue().rstrip().endswith(ending)

@@ -54,6 +54,11 @@ BACKENDS = {
         "networks": ["front"],
         "deploy": {"labels": ["traefik.http.routers.portless.rule=Path(`/`)"]},
     },
+    "bare": {
+        "image": "app:1",
+        "networks": ["front"],
+        "deploy": {"labels": ["traefik.enable=true"]},
+    },
     "misplaced": {
         "image": "app:1",
         "networks": ["front"],
@@ -63,7 +68,8 @@ BACKENDS = {
 
 
 def build_scenario(services):
-    stack = {"services": services, "networks": {"front": {}, "back": {}}}
+    networks = {name: {"name": name} for name in ("front", "back")}
+    stack = {"services": services, "networks": networks}
     cluster = {"managers": 3, "workers": 1}
     return {"simswarm": 1, "begin": "converged", "cluster": cluster, "stack": stack}
 

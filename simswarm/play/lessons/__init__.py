@@ -9,7 +9,7 @@ A lesson only observes the playground once it has started: students may type any
 from simswarm.play.lessons.loading import load_lesson, load_shipped_lessons
 from simswarm.play.lessons.model import Lesson, Step
 from simswarm.play.lessons.progress import LessonProgress, start_lesson
-from simswarm.play.lessons.text import format_lesson_list, format_progress
+from simswarm.play.lessons.text import format_lesson_list, format_progress, format_unfinished_step
 
 __all__ = [
     "Lesson",
@@ -17,6 +17,7 @@ __all__ = [
     "Step",
     "format_lesson_list",
     "format_progress",
+    "format_unfinished_step",
     "load_lesson",
     "load_shipped_lessons",
     "start_lesson",

@@ -83,11 +83,12 @@ class LessonProgress:
                 {**build_variables(view), "time": session.now / SECOND}
             ):
                 return None
-        if self._matched is not None:
-            # A command takes effect when it starts, so a rewind to a later time keeps its step.
-            return self._matched.started
-        self._last_read = self._get_last_command_number()
-        return session.now
+        if self._matched is None:
+            self._last_read = self._get_last_command_number()
+            return session.now
+        finished = self._matched.finished if required.cluster is None else session.now
+        # A rewind to the very end of a command keeps its step, unless the command took no time.
+        return max(self._matched.started, finished - 1)
 
     def _read_until_match(self, pattern: str, required: DoneWhen) -> FinishedCommand | None:
         for command in self._playground.history:

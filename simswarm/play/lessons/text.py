@@ -37,6 +37,15 @@ def format_progress(progress: LessonProgress, since: int | None = None) -> str:
     return printable("\n\n".join(paragraphs)) + "\n"
 
 
+def format_unfinished_step(progress: LessonProgress) -> str | None:
+    """Return a line that names the first step that is not done, or None if all steps are done."""
+    step = progress.current_step
+    if step is None:
+        return None
+    position = f"step {progress.done + 1} of {len(progress.lesson.steps)}"
+    return f"The lesson is incomplete: {position} was not completed: {step.text}"
+
+
 def format_lesson_list(lessons: Sequence[Lesson]) -> str:
     """Return one line for each lesson, with its name and title."""
     width = max(len(lesson.name) for lesson in lessons)

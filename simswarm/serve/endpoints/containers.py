@@ -1,7 +1,7 @@
 """Serve the Engine API's `/containers` endpoints, except logs and `exec`.
 
 Task containers are part of the simulation, so stopping one is recorded as a `container` event.
-Containers from `docker run` exist only in their node's `Daemon`, and are invisible to the swarm.
+Containers from `docker run` exist only in their node's `Daemon`, and affect only its ports.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from simswarm.serve.endpoints.images import get_or_pull_image
 from simswarm.serve.endpoints.network_views import connect, find_network, summarize_network
 from simswarm.serve.endpoints.networks import check_attachable
 from simswarm.serve.endpoints.pruning import has_labels, parse_until_filter
+from simswarm.serve.host_ports import find_port_conflict, record_bound_ports
 from simswarm.serve.node_control import RETURN_TIME
 from simswarm.serve.request import (
     ApiRequest,
@@ -231,6 +232,8 @@ async def _start_container(request: ApiRequest) -> Response:
     try:
         for network in networks:
             check_attachable(network)
+        if conflict := find_port_conflict(request.engines, request.daemon.name, container):
+            raise ApiError(500, conflict.text(request.host.engine.machine.engine))
         if old.start_error:
             raise ApiError(400, old.start_error.text(request.host.engine.machine.engine))
     except ApiError as error:
@@ -244,9 +247,15 @@ async def _start_container(request: ApiRequest) -> Response:
     for network in networks:
         request.daemon.connect(container, summarize_network(network), request.wall)
     request.daemon.report("start", container.state, request.wall)
+    _record_published_ports(request, container)
     shell = build_container_shell(request, container)
     run_in_background(_run_container_command(request, container, shell))
     return Response(status_code=204)
+
+
+def _record_published_ports(request: ApiRequest, container: LocalContainer) -> None:
+    if container.settings.get("PortBindings"):
+        record_bound_ports(request.engines, request.daemon.name)
 
 
 def run_in_background(command: Coroutine[None, None, None]) -> None:
@@ -317,6 +326,7 @@ async def _terminate_container(
         request.daemon.report("kill", state, request.wall, signal=str(signal))
     state.end(code, request.now)
     request.daemon.emit_exit_events(container, request.wall, request.api, is_stop=is_stop)
+    _record_published_ports(request, container)
     if container.auto_remove:
         _destroy_container(request, container)
 

@@ -61,7 +61,7 @@ steps:
     node: node2
     command: docker swarm join --token $(ssh node1 docker swarm join-token -q worker) node1:2377
     done_when:
-      cluster: nodes.node2.status == 'ready'
+      cluster: nodes.node2.status == 'ready' && nodes.node2.role == 'worker'
     explanation: >-
       `node2` presented the token, and the CA signed a certificate for it. From now on, `node2`
       identifies itself with that certificate, and no longer needs the token.

@@ -44,6 +44,7 @@ steps:
     node: node1
     command: docker service create --detach --name db --constraint node.labels.disk==ssd postgres
     done_when:
+      ran: docker service (create|update) .*node\.labels\.disk ?== ?ssd
       cluster: services.db.desired >= 1
     explanation: The command succeeded, because the API only checks that the service is valid.
 
@@ -52,6 +53,8 @@ steps:
     command: sleep 1; sim explain task db.1
     done_when:
       ran: sim explain task db
+      output: no suitable node
+      cluster: services.db.pending >= 1
     explanation: >-
       The task is `pending`: the scheduler found no suitable node, so the dispatcher has nothing to
       send.
@@ -60,7 +63,7 @@ steps:
     node: node1
     command: docker node update --label-add disk=ssd node3
     done_when:
-      ran: docker node update .*disk=ssd
+      ran: docker node update .*--label-add[ =].?disk=ssd
 
   - text: Wait for the container to start, and print the path of `db.1` again.
     node: node1

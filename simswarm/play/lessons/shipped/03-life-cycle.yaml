@@ -28,6 +28,7 @@ steps:
     command: docker kill $(docker ps -q --filter name=web)
     done_when:
       ran: docker (container )?(kill|rm)
+      cluster: services.web.killed >= 1
 
   - text: Wait ten seconds, and list the tasks of `web`.
     node: node1
@@ -47,6 +48,7 @@ steps:
       docker service create --name once --restart-condition none --constraint node.hostname==node2
       nginx
     done_when:
+      ran: --restart-condition[ =].?none
       cluster: services.once.running >= 1
 
   - text: >-
@@ -55,6 +57,7 @@ steps:
     command: docker kill $(docker ps -q --filter name=once)
     done_when:
       ran: docker (container )?(kill|rm)
+      cluster: services.once.killed >= 1
 
   - text: Wait ten seconds, and compare the two services.
     node: node1

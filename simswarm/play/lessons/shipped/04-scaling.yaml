@@ -10,13 +10,13 @@ steps:
     node: node1
     command: docker service create --name web --replicas 2 nginx
     done_when:
-      cluster: services.web.running >= 2
+      cluster: services.web.desired == 2 && services.web.running == 2
 
   - text: "Scale it to six replicas. Predict: how many tasks will each node run?"
     node: node1
     command: docker service scale web=6 && docker service ps web
     done_when:
-      cluster: services.web.running >= 6
+      cluster: services.web.desired == 6 && services.web.min_per_node == 2
     explanation: >-
       Each node runs two tasks, including the manager. You changed only the desired number. The
       leader created the four missing tasks, and left the first two running.
@@ -25,7 +25,7 @@ steps:
     node: node1
     command: docker service scale web=3 && docker service ps web
     done_when:
-      cluster: services.web.desired <= 3 && services.web.running <= 3
+      cluster: services.web.desired == 3 && services.web.running == 3
     explanation: The leader removes tasks from the nodes that have the most, so each node keeps one.
 
   - text: >-
@@ -34,14 +34,15 @@ steps:
     node: node1
     command: docker service create --detach --name big --replicas 4 --reserve-cpu 3 nginx
     done_when:
-      cluster: services.big.desired >= 4
+      ran: --reserve-cpu[ =]3
+      cluster: services.big.desired == 4
 
   - text: Swarm accepted the service. See what became of its four tasks.
     node: node1
     command: sleep 5; docker service ps --no-trunc big
     done_when:
       ran: docker service ps
-      output: no suitable node
+      output: insufficient resources
     explanation: >-
       Only one of these tasks fits on a node, so the fourth is pending. Swarm counts reservations,
       not the CPU time that containers really use, and it never adds a machine.

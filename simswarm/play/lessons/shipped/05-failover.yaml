@@ -35,6 +35,7 @@ steps:
     done_when:
       ran: docker (node (ls|list)|service ps)
       output: Down|Shutdown
+      cluster: nodes.node4.status == 'down'
     explanation: >-
       A node sends a heartbeat about every 5 s. About 15 s after the last one, which was up to 5 s
       before the crash, the leader marked `node4` as down and created a new task on another node.
@@ -46,14 +47,14 @@ steps:
     node: node1
     command: sim restart node4
     done_when:
-      ran: sim restart
+      ran: sim restart .*(node4|workers|all)
 
   - text: Wait 15 seconds until `node4` is ready, and list the tasks that should be running.
     node: node1
     command: sleep 15; docker service ps --filter desired-state=running web
     done_when:
       ran: docker service ps
-      cluster: nodes.node4.status == 'ready'
+      cluster: nodes.node4.status == 'ready' && nodes.node4.tasks == 0
     explanation: >-
       `node4` stays empty. Swarm doesn't stop a running task just to even out the load; `docker
       service update --force web` would replace all tasks and spread them again.
@@ -93,7 +94,7 @@ steps:
       cluster: raft.members_reachable == 0
     explanation: >-
       One manager out of three is not a majority, so it can't be the leader. Run `docker ps` on
-      `node2` to see that its containers still run, and `sim restart node1` to restore the quorum.
+      it to see that its containers still run, and `sim restart node1` to restore the quorum.
 conclusion: >-
   The leader detects a failed node by its missing heartbeats, and replaces its tasks on other nodes.
   The managers replace a failed leader by an election, which needs a majority. Three managers

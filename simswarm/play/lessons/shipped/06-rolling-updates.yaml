@@ -36,7 +36,7 @@ steps:
     node: node1
     command: docker stack deploy -c stack.yml shop && sim wait
     done_when:
-      cluster: services.shop_web.running >= 3
+      cluster: services.shop_web.images['shop/web:1'] >= 3
 
   - text: >-
       Update to version 2, and watch the tasks. Predict: how far will the number of running tasks
@@ -77,7 +77,7 @@ steps:
     command: sleep 5; curl localhost:8080
     done_when:
       ran: curl
-      output: Hello from
+      output: Hello from shop_web
     explanation: A task receives requests only once it is healthy, so version 2 responded.
 
   - text: >-

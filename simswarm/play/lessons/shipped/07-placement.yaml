@@ -13,7 +13,7 @@ steps:
     node: node1
     command: docker service create --name web --replicas 4 nginx && docker service ps web
     done_when:
-      cluster: services.web.running >= 4
+      cluster: services.web.desired == 4 && services.web.min_per_node == 1
     explanation: >-
       The scheduler picks the node with the fewest tasks of the service, so each node gets one.
       Managers run tasks too.
@@ -25,7 +25,7 @@ steps:
     command: docker service update --constraint-add node.role==worker web && docker service ps web
     done_when:
       ran: docker service update .*--constraint-add
-      cluster: nodes.node1.tasks == 0
+      cluster: nodes.node1.tasks == 0 && services.web.running == 4
     explanation: The task on `node1` violated the new constraint, and was replaced on a worker.
 
   - text: The nodes have a label that names their zone. List the labels.
@@ -46,7 +46,8 @@ steps:
       docker service create --name api --replicas 6 --placement-pref spread=node.labels.zone nginx
       && docker service ps api
     done_when:
-      cluster: services.api.running >= 6
+      ran: --placement-pref(-add)?[ =].?spread=node\.labels\.zone
+      cluster: services.api.running == 6 && services.api.max_per_node == 3
     explanation: >-
       Each zone gets three tasks, so `node4` alone runs three. If a whole zone fails, half of the
       replicas keep running.

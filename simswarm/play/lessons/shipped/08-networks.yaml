@@ -14,7 +14,7 @@ steps:
       docker service create --name web --replicas 2 --constraint node.role==worker --network shop
       --publish 8080:80 nginx
     done_when:
-      cluster: services.web.running >= 2
+      cluster: services.web.running == 2 && nodes.node1.tasks == 0 && nodes.node3.tasks == 1
 
   - text: >-
       `node1` runs no task of `web`. Predict: what happens to requests that you send to `node1`?

@@ -10,7 +10,7 @@ steps:
     node: node1
     command: docker swarm join-token -q worker > worker.token; cat worker.token
     done_when:
-      ran: docker swarm join-token .*> ?worker\.token
+      ran: docker swarm join-token .*worker.*> ?worker\.token
     explanation: >-
       After `SWMTKN-1`, the token has two parts, a hash of the swarm's root certificate and a
       secret.
@@ -19,7 +19,7 @@ steps:
     node: node2
     command: docker swarm join --token $(cat worker.token) node1:2377
     done_when:
-      cluster: nodes.node2.status == 'ready'
+      cluster: nodes.node2.status == 'ready' && nodes.node2.role == 'worker'
     explanation: >-
       `node2` compared the swarm's root certificate with the hash, and the manager checked the
       secret. The swarm's certificate authority (CA) then issued a certificate with the role
@@ -40,7 +40,7 @@ steps:
     node: node1
     command: docker swarm join-token --rotate -q worker; cat worker.token
     done_when:
-      ran: docker swarm join-token .*--rotate
+      ran: docker swarm join-token( -\S+)* (--rotate( -\S+)* worker|worker( -\S+)* --rotate)
       output: SWMTKN
     explanation: >-
       The secret has changed. The hash is the same, because the root certificate is the same.
@@ -51,7 +51,7 @@ steps:
     done_when:
       ran: docker swarm join\b
       status: failure
-      output: valid join token
+      output: valid join token is necessary
     explanation: The CA refuses to issue a certificate, and without one the stranger stays outside.
 
   - text: "`node2` joined with that same old token. Predict: is it still a member?"
@@ -70,6 +70,9 @@ steps:
       docker swarm join --token $(ssh node1 docker swarm join-token -q manager) node1:2377 && docker
       node ls
     done_when:
+      ran: docker swarm join\b
+      status: any
+      output: joined a swarm as a manager
       cluster: nodes.node3.role == 'manager'
     explanation: >-
       The token alone made `node3` a manager, with a copy of the swarm's whole state and control

@@ -26,7 +26,9 @@ steps:
       docker service create --name db --constraint node.hostname==node2 --secret
       source=password-1,target=password postgres
     done_when:
-      cluster: services.db.running >= 1
+      cluster: >-
+        services.db.secrets.password == 'password-1' && services.db.running == 1 &&
+        tasks['db.1'].node == 'node2'
     explanation: >-
       The leader sent the secret to `node2` together with the task, over mutual TLS. `node3` runs no
       such task, so it received nothing.
@@ -35,7 +37,7 @@ steps:
     node: node2
     command: docker exec $(docker ps -q --filter name=db) cat /run/secrets/password
     done_when:
-      ran: cat /run/secrets/password
+      ran: cat /run/secrets/password($|[^-\w])
     explanation: >-
       The secret is a file in memory. It is in neither the image nor the environment, and the worker
       doesn't write it to disk. But whoever controls Docker on this node can read it, as you just
@@ -63,7 +65,10 @@ steps:
       docker service update --secret-rm password-1 --secret-add source=password-2,target=password db
       && docker service ps db
     done_when:
-      ran: docker service update .*--secret-add
+      cluster: >-
+        services.db.secrets.password == 'password-2' &&
+        services.db.secrets.all(file, services.db.secrets[file] != 'password-1') &&
+        services.db.update_state == 'completed'
     explanation: >-
       A task never changes, so Swarm replaced it. `node2` dropped the old secret with the old task.
 
@@ -71,7 +76,7 @@ steps:
     node: node2
     command: docker exec $(docker ps -q --filter name=db) cat /run/secrets/password
     done_when:
-      ran: cat /run/secrets/password
+      ran: cat /run/secrets/password($|[^-\w])
     explanation: >-
       The path is the same, so the application needs no change. You can now remove `password-1`.
 conclusion: >-

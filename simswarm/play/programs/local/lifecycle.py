@@ -15,7 +15,6 @@ from simswarm.play.programs.local.command import (
     format_prune_report,
 )
 from simswarm.play.programs.local.daemon_client import DaemonClient, encode_filters
-from simswarm.play.programs.local.ports import require_free_ports
 from simswarm.swarm.base.time import MILLISECOND, Duration
 
 START_TIME: Duration = 100 * MILLISECOND
@@ -25,7 +24,6 @@ START_TIME: Duration = 100 * MILLISECOND
 async def start_container(invocation: Invocation, name: str, action: str = "start") -> None:
     """Start a container that belongs to no task. `action` is `start` or `restart`."""
     client = DaemonClient(invocation)
-    await require_free_ports(invocation, client.find_container(name))
     await client.call(f"POST /containers/{{ref}}/{action}", name)
     await invocation.playground.wait(START_TIME)
 

@@ -1,13 +1,11 @@
-"""Find the container of `docker run` that publishes a port, and refuse a second one."""
+"""Find the container of `docker run` that publishes a port."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from simswarm.docker.api.errors import ApiError
 from simswarm.play.program import Invocation
 from simswarm.play.programs.local.daemon_client import DaemonClient
-from simswarm.serve.daemons import LocalContainer
 from simswarm.worlds.sim.machine.containers import Container
 
 
@@ -30,18 +28,3 @@ async def find_publishing_container(
         if not container.config.task and (port, "tcp") in published:
             return container
     return None
-
-
-async def require_free_ports(invocation: Invocation, container: LocalContainer) -> None:
-    """Raise `ApiError` if another container already publishes one of a container's TCP ports."""
-    for key, bindings in container.settings.get("PortBindings", {}).items():
-        ports = [int(item["HostPort"]) for item in bindings if item["HostPort"]]
-        for port in ports if key.endswith("/tcp") else ():
-            owner = await find_publishing_container(invocation, invocation.node, port)
-            if owner is not None and owner.id != container.state.id:
-                raise ApiError(
-                    500,
-                    "driver failed programming external connectivity on endpoint "
-                    f"{container.state.config.name}: "
-                    f"Bind for 0.0.0.0:{port} failed: port is already allocated",
-                )

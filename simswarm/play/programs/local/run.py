@@ -1,7 +1,7 @@
 """Implement `docker run`.
 
-The container exists only in its node's `Daemon`. It doesn't affect the simulation, so it survives
-neither saving nor rewinding. `curl` reaches its published ports through `ports.py`.
+The container exists only in its node's `Daemon`. The simulation sees only its ports, so it survives
+neither saving nor rewinding. `curl` reaches these ports through `ports.py`.
 """
 
 from __future__ import annotations
