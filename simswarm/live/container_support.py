@@ -113,8 +113,8 @@ def _list_engine_timing_keys(image: ImageBehaviour | ImageChange) -> list[str]:
     return [key for key in written if not isinstance(getattr(image, key), str)]
 
 
-def _format_program_behavior_keys(image: ImageBehaviour | ImageChange) -> str:
-    return ", ".join(sorted(image.model_fields_set.difference(FACTS, _ENGINE_KEYS)))
+def _list_program_behavior_keys(image: ImageBehaviour | ImageChange) -> list[str]:
+    return sorted(image.model_fields_set.difference(FACTS, _ENGINE_KEYS))
 
 
 def _check_images(scenario: Scenario, real: set[str]) -> Iterator[Finding]:
@@ -122,13 +122,12 @@ def _check_images(scenario: Scenario, real: set[str]) -> Iterator[Finding]:
     if timed:
         yield "W401", ("images",), _format_ignored_timing_warning(timed), ""
     for name, image in scenario.images.items():
-        if shorten_image_name(name) in real and (keys := _format_program_behavior_keys(image)):
-            yield (
-                "W401",
-                ("images", name),
-                f"the real image {name} ignores these settings: {keys}",
-                "",
-            )
+        ignored = _list_program_behavior_keys(image)
+        if image.listen == "never":
+            ignored.remove("listen")  # It keeps the run from waiting for a port of any image.
+        if ignored and shorten_image_name(name) in real:
+            message = f"the real image {name} ignores these settings: {', '.join(ignored)}"
+            yield "W401", ("images", name), message, ""
 
 
 def _format_ignored_timing_warning(keys: Collection[str]) -> str:
@@ -161,8 +160,9 @@ def _check_image_event(
             "@" in image and shorten_image_name(image) == shorten_image_name(name)
             for image in names
         )
-        if shorten_image_name(name) in real and (keys := _format_program_behavior_keys(change)):
-            yield "E401", path, f"the real image {name} doesn't support changing {keys}", ""
+        if shorten_image_name(name) in real and (keys := _list_program_behavior_keys(change)):
+            message = f"the real image {name} doesn't support changing {', '.join(keys)}"
+            yield "E401", path, message, ""
         elif is_pinned and not change.model_fields_set.isdisjoint((*_ENGINE_KEYS, "healthy")):
             message = f"{name} is used with a digest, so it can't be replaced during a live run"
             yield "E401", path, message, "leave out the digest"

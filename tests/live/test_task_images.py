@@ -88,6 +88,19 @@ def findings(text, options=None):
     return [(one.code, one.message) for one in found]
 
 
+@pytest.mark.parametrize(
+    ("settings", "ignored"),
+    [
+        ("listen: never", []),
+        ("listen: never, sigterm: ignore", ["sigterm"]),
+        ("listen: 1s", ["listen"]),
+    ],
+)
+def test_listen_never_applies_to_a_real_image(settings, ignored):
+    found = findings(SHOP.replace("spare: {}", f"db: {{{settings}}}"))
+    assert [text.rpartition(": ")[2] for code, text in found if code == "W401"] == ignored
+
+
 def test_images_missing_from_the_engine_are_named():
     ((code, message),) = findings(SHOP)
     assert code == "W404"

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import io
-import os
 import re
 import tarfile
 import time
@@ -20,6 +19,7 @@ from pathlib import Path
 from docker import errors
 
 from simswarm.live.hosts.machine import Machine
+from simswarm.live.hosts.pip_certificates import CERTIFICATE_HINT, read_pip_certificates
 from simswarm.live.hosts.plan import RELEASES
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.docker import has_image, translate_engine_errors
@@ -41,8 +41,13 @@ LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
 """The libraries installed in a host, pinned to the supervisor's versions."""
 SHOWN_LINES = 8
 _SLOW_STEP = re.compile(r"(apt-get|pip) install")
+_COLOR_CODE = re.compile(r"\x1b\[[0-9;]*m")
 KEPT_SECONDS = 7 * 24 * 3600
 """The minimum age for deleting a superseded image; another installation may still use it."""
+
+
+class ImageBuildFailed(Unavailable):
+    """The host image can't be built, so no run that needs hosts can start."""
 
 
 def ensure_host_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
@@ -59,7 +64,7 @@ def ensure_host_image(machine: Machine, release: str, say: Callable[[str], None]
             base = _ensure_base_image(machine, release, say)
             place = machine.record.name
             say(f"building {name} from {base} on {place}; the first time takes a few minutes")
-            _build_image(machine, name, base, {**files, "pip.pem": _read_pip_certificates()}, say)
+            _build_image(machine, name, base, {**files, "pip.pem": read_pip_certificates()}, say)
             _remove_superseded_images(machine, name)
     return name
 
@@ -91,11 +96,6 @@ def _list_build_context_files() -> Iterator[tuple[str, bytes]]:
     for pattern in SOURCES:
         for path in sorted(PACKAGE.glob(pattern)):
             yield path.relative_to(PACKAGE.parent).as_posix(), path.read_bytes()
-
-
-def _read_pip_certificates() -> bytes:
-    path = os.environ.get("PIP_CERT") or os.environ.get("REQUESTS_CA_BUNDLE")
-    return Path(path).read_bytes() if path else b""
 
 
 def find_available_debian_release(machine: Machine, wanted: str, say: Callable[[str], None]) -> str:
@@ -165,5 +165,12 @@ def _build_image(
         elif "Running in" in text and (slow := _SLOW_STEP.search(current)):
             say(f"  installing packages with {slow[1]}")
     if error:
-        last_lines = "\n".join(output.splitlines()[-SHOWN_LINES:])
-        raise Unavailable(f"{name} can't be built: {error}\n{last_lines}")
+        raise ImageBuildFailed(_format_build_failure(name, error, output))
+
+
+def _format_build_failure(name: str, error: str, output: str) -> str:
+    last_lines = _COLOR_CODE.sub("", output).splitlines()[-SHOWN_LINES:]
+    lines = [f"{name} can't be built: {error}", *last_lines]
+    if "CERTIFICATE_VERIFY_FAILED" in output:
+        lines.append(f"hint: pip doesn't trust the server, as behind a proxy; {CERTIFICATE_HINT}")
+    return "\n".join(lines)

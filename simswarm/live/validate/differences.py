@@ -129,10 +129,12 @@ def _find_inconclusive_reason(row: Row) -> str:
 
 def _format_row(row: Row) -> str:
     unit = " s" if row.name.kind == "timer" else ""
+    # A late event is missing from its own phase on one side, and from the next on the other side.
+    missing = f"{NOT_SEEN} in this phase"
     real = ", ".join(
-        format_value(value) + ("" if value is None else unit) for value in row.recorded
+        missing if value is None else format_value(value) + unit for value in row.recorded
     )
-    simulated = row.simulated.replace(" … ", "..") + ("" if row.simulated == NOT_SEEN else unit)
+    simulated = missing if row.simulated == NOT_SEEN else row.simulated.replace(" … ", "..") + unit
     subject = "" if row.name.subject == "swarm" else f"{row.name.subject}: "
     what = "" if row.name.kind == "order" else f"{_describe_fact(row.name.what)}: "
     return f"{subject}{what}{real}, simulated {simulated} (at: {format_phase_title(row.phase)})"

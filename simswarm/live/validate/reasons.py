@@ -156,11 +156,28 @@ def _describe_borderline_limits(missed: Sequence[Prediction]) -> Iterator[str]:
     for prediction in missed:
         simulated = prediction.simulated.values
         real = [outcome.value for cell in prediction.real.values() for outcome in cell.outcomes]
-        if simulated and all(
+        is_within_tolerance = bool(simulated) and all(
             value is not None
             and prediction.measure.tolerance.allows(value, min(simulated), max(simulated))
             for value in real
-        ):
+        )
+        if is_within_tolerance and _is_split_by_limit(prediction):
+            noun = "times" if prediction.measure.unit == "s" else "values"
             yield (
-                f"'{prediction.name}' matches the simulation, but its limit is too close to rely on"
+                f"the real {noun} of '{prediction.name}' are within the tolerance of the simulated "
+                f"{noun}, but on the other side of its limit: move the limit away from these {noun}"
             )
+
+
+def _is_split_by_limit(prediction: Prediction) -> bool:
+    """Return True if one limit on the measured value can explain all passes and failures."""
+    passed, failed = [], []
+    for cell in (prediction.simulated, *prediction.real.values()):
+        for outcome in cell.outcomes:
+            if outcome.value is not None and outcome.verdict == "pass":
+                passed.append(outcome.value)
+            elif outcome.value is not None and outcome.verdict == "fail":
+                failed.append(outcome.value)
+    if not passed or not failed:
+        return False
+    return max(passed) < min(failed) or max(failed) < min(passed)

@@ -8,6 +8,7 @@ import pytest
 from simswarm.live.compare.history import History
 from simswarm.live.compare.tolerances import EXACT, LATENCY, TIMER, WORK, Tolerance
 from simswarm.live.validate.prediction import Prediction, build_measure, evaluate_predictions
+from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import Outcome, RealColumn, RealRun, Sample
 from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
@@ -44,6 +45,13 @@ def test_another_verdict_is_a_miss_even_within_the_tolerance():
     found = judged(real(Outcome("fail", 21.0)))
     assert found.predicted is False
     assert found.reason == "live: the real run failed, unlike every simulated run"
+
+
+@pytest.mark.parametrize(("seconds", "is_blamed"), [(21.0, True), (15.0, False), (30.0, False)])
+def test_a_limit_is_blamed_only_if_it_separates_similar_times(seconds, is_blamed):
+    run = real(Outcome("fail", seconds))
+    (reason,) = find_likely_reasons([judged(run)], [], [], [run])
+    assert ("but on the other side of its limit" in reason) is is_blamed
 
 
 def test_one_missed_run_among_predicted_ones_is_a_miss():

@@ -13,6 +13,7 @@ from simswarm.cli.app import run
 from simswarm.files.problems import Problem
 from simswarm.live import session
 from simswarm.live.compare.scenarios import compare_scenarios
+from simswarm.live.hosts.image import ImageBuildFailed
 from simswarm.live.validate import calibration
 from simswarm.live.validate.runs import (
     RealRun,
@@ -187,6 +188,21 @@ def test_validation_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
     monkeypatch.setattr(session, "run_live", refuse)
     assert run(["validate", "crash.yaml"]) == 6
     assert "refused: no engine" in capsys.readouterr().err
+
+
+def test_a_failed_image_build_is_attempted_and_reported_once(played, capsys, monkeypatch):
+    def refuse(scenario, folder, options, say, progress):
+        played.append(options.kind)
+        raise ImageBuildFailed("it can't be built\nno space left")
+
+    monkeypatch.setattr(session, "run_live", refuse)
+    assert run(["validate", "crash.yaml", "--runs", "2"]) == 6
+    assert (played, capsys.readouterr().err.count("no space left")) == (["simswarm"], 1)
+
+
+def test_the_refusal_of_each_column_starts_on_its_own_line():
+    text = command._format_reasons({"live": "a\nlog", "docker": "b"})
+    assert text.splitlines() == ["live: a", "log", "docker: b"]
 
 
 def test_ctrl_c_reports_the_finished_runs_and_no_verdict(played, capsys, monkeypatch):
